@@ -22,7 +22,8 @@ const NO_CLOUD: &[&str] = &["--skip", "real_cloud"];
 /// Together, these take over half of the tests' time. `make check` leaves them to `make test`.
 const LONG: &str = "golden::apply_is_unchanged random::replicas_stay_equal key_pairs_per_cluster_are_limited cluster_queue_is_bounded
     oldest_events_are_pruned healing::random_failures overlap::overlapping_requests draining::rolling_restart draining::drain_under_load
-    polling::change_storm polling::only_the_owner keystone_outage_serves compatibility::released_";
+    polling::change_storm polling::only_the_owner keystone_outage_serves compatibility::released_
+    secrets::a_planted_secret bad_input::bad_bodies_on_every_route life_cycles:: five_hundred_nodes";
 
 pub(crate) fn check() -> Result<()> {
     let steps = Steps::new();
