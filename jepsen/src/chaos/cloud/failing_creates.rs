@@ -39,7 +39,7 @@ fn all(network: &str) -> [FailureCase; 6] {
         failure_case("no such image", json!({"image_id": "no-such-image"}), json!({}), &["no-such-image"]),
         failure_case("no such flavor", json!({"flavor_id": "no-such-flavor"}), json!({}), &["no-such-flavor"]),
         failure_case("network without an external gateway", json!({"fixed_network": network}), json!({}), &["reachable"]),
-        failure_case("invalid Heat template", json!({"labels": {"flannel_network_cidr": "wide"}}), json!({}), &["flannel_network_cidr"]),
+        failure_case("no such volume type", json!({"labels": {"docker_volume_type": "no-such-type"}}), json!({}), &["no-such-type"]),
         failure_case("machines never boot", json!({}), json!({"create_timeout": 2}), &["timed out", "timeout", "deadline"]),
     ]
 }

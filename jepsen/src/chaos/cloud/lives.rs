@@ -47,7 +47,8 @@ struct Run<'a> {
 
 /// Runs this part.
 pub(super) async fn run(options: &Options, cloud: &Cloud, lives: u64) -> Result<Summary, Error> {
-    let mut harness = cloud.harness(options, "lives", &[]).await?;
+    // By default, a bay without add-ons gives its nodes no password that could be read from Nova.
+    let mut harness = cloud.harness(options, "lives", &[("drivers.heat.trust_nodes", "masters")]).await?;
     let mut engine = cloud.engine(&harness, KUBERNETES).await?;
     let user = cloud.user("demo").await?;
     let client = client(&mut harness, &user)?;
