@@ -60,7 +60,8 @@ pub(crate) fn dev(arguments: &[&str]) -> Result<Command> {
     if !matches!(arguments, ["fmt" | "metadata" | "tree", ..]) {
         share_builds()?;
     }
-    Ok(with_rocksdb()?.args(arguments))
+    // With the real commit in the program, each commit would compile the member and its tests again.
+    Ok(with_rocksdb()?.env("JEROBOAM_COMMIT", "development").args(arguments))
 }
 
 /// Cargo for packages and measurements. RocksDB is compiled from source: conda-forge's build computes CRC32C in software, and needs conda's
@@ -68,7 +69,10 @@ pub(crate) fn dev(arguments: &[&str]) -> Result<Command> {
 pub(crate) fn release(arguments: &[&str]) -> Result<Command> {
     share_builds()?;
     let processor = cfg!(target_arch = "x86_64").then(|| "-C target-feature=+sse4.2,+pclmulqdq".to_owned());
-    Ok(base().args(arguments).env("RUSTFLAGS", &processor.into_iter().chain(variable("RUSTFLAGS")).collect::<Vec<_>>().join(" ")))
+    // The build script would find the commit too, but it does not run again when another checkout takes over the target directory.
+    let commit = variable("JEROBOAM_COMMIT").or_else(|| cmd!("git describe --always --abbrev=7 --dirty --exclude *").read().ok());
+    let cargo = base().args(arguments).env("JEROBOAM_COMMIT", &commit.unwrap_or_default());
+    Ok(cargo.env("RUSTFLAGS", &processor.into_iter().chain(variable("RUSTFLAGS")).collect::<Vec<_>>().join(" ")))
 }
 
 /// Builds these programs in the dev profile, or else all.

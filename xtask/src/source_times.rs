@@ -14,9 +14,6 @@ use anyhow::{Context, Result};
 
 use crate::files;
 
-/// It puts the commit into the program, and the commit is in no source file.
-const BUILD_SCRIPT: &str = "node/build.rs";
-
 /// Makes the times of the sources in `root` right for the build that `record` describes, and updates the record.
 pub(crate) fn align(root: &str, record: &str) -> Result<()> {
     let git = |arguments: &[&str]| cmd!("git -C {root} {arguments...}");
@@ -39,7 +36,7 @@ pub(crate) fn align(root: &str, record: &str) -> Result<()> {
         files::write(record, "")?;
         let now = fs::metadata(record)?.modified()?;
         for source @ (path, _) in sources() {
-            let is_current = path != BUILD_SCRIPT && including.lines().all(|other| other != path);
+            let is_current = including.lines().all(|other| other != path);
             let time = times.get(&source).filter(|_| is_current).copied().unwrap_or(now);
             File::open(format!("{root}/{path}"))?.set_modified(time).with_context(|| format!("failed to set the time of {path}"))?;
         }
@@ -65,7 +62,7 @@ mod tests {
     fn another_checkout_compiles_exactly_the_files_that_differ() {
         let (_directory, base) = files::temporary().unwrap();
         let (record, old) = (format!("{base}/record"), SystemTime::UNIX_EPOCH + Duration::from_secs(1000));
-        let names = ["same.rs", "changed.rs", "page.md", "includes.rs", BUILD_SCRIPT];
+        let names = ["same.rs", "changed.rs", "page.md", "includes.rs"];
         let open = |root: &str, name: &str| File::open(format!("{base}/{root}/{name}")).unwrap();
         let set_times = |root, time| names.iter().for_each(|name| open(root, name).set_modified(time).unwrap());
         let aligned = |root: &str| {
@@ -73,16 +70,16 @@ mod tests {
             names.map(|name| open(root, name).metadata().unwrap().modified().unwrap() > old)
         };
         for root in ["first", "second"] {
-            for (name, text) in names.into_iter().zip(["", root, root, "include_str!(\"../page.md\")", ""]) {
+            for (name, text) in names.into_iter().zip(["", root, root, "include_str!(\"../page.md\")"]) {
                 files::write(&format!("{base}/{root}/{name}"), text).unwrap();
             }
             cmd!("git init -q {base}/{root}").run().unwrap();
         }
         set_times("first", old);
-        assert_eq!(aligned("first"), [true; 5], "the source of the existing build is unknown");
+        assert_eq!(aligned("first"), [true; 4], "the source of the existing build is unknown");
         set_times("first", old);
-        assert_eq!(aligned("first"), [false; 5], "within one checkout, Cargo decides");
-        assert_eq!(aligned("second"), [false, true, true, true, true]);
-        assert_eq!(aligned("first"), [false, true, true, true, true], "its files are older than the other checkout's build");
+        assert_eq!(aligned("first"), [false; 4], "within one checkout, Cargo decides");
+        assert_eq!(aligned("second"), [false, true, true, true]);
+        assert_eq!(aligned("first"), [false, true, true, true], "its files are older than the other checkout's build");
     }
 }

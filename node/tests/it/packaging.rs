@@ -10,7 +10,7 @@ fn the_version_is_followed_by_the_commit() {
     let commit = version.strip_prefix(concat!("jeroboam ", env!("CARGO_PKG_VERSION"), " (")).unwrap().strip_suffix(")\n").unwrap();
     let head = std::process::Command::new("git").args(["rev-parse", "--short=7", "HEAD"]).output().unwrap();
     let head = if head.status.success() { said(&head) } else { "unknown commit".to_owned() };
-    assert_eq!(commit, std::env::var("JEROBOAM_COMMIT").unwrap_or(head).trim());
+    assert_eq!(commit, option_env!("JEROBOAM_COMMIT").unwrap_or(&head).trim());
 }
 
 #[test]

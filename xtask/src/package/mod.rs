@@ -31,11 +31,7 @@ impl Build {
 }
 
 pub(crate) fn build(output: &str) -> Result<()> {
-    // A build from an archive sets this itself.
-    let commit = variable("JEROBOAM_COMMIT").or_else(|| cmd!("git describe --always --abbrev=7 --dirty --exclude *").read().ok());
-    cargo::release(&["build", "--release", "--locked", "--package", "jeroboam"])?
-        .env("JEROBOAM_COMMIT", &commit.unwrap_or_default())
-        .run()?;
+    cargo::release(&["build", "--release", "--locked", "--package", "jeroboam"])?.run()?;
     pack(&target("release/jeroboam"), output)
 }
 

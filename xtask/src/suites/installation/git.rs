@@ -14,7 +14,8 @@ impl Method for Git {
         let (url, head, root) =
             (format!("file://{}", files::checkout("")), cmd!("git rev-parse HEAD").read()?, format!("{}/root", self.work));
         let install = cargo::release(&["install", "--locked", "--git", &url, "--rev", &head, "--root", &root, "jeroboam"])?;
-        cargo::apart(install, &head)?.directory(&self.work).run()?;
+        // The build script must find the commit by itself, as it does for users.
+        cargo::apart(install, &head)?.env("JEROBOAM_COMMIT", "").directory(&self.work).run()?;
         let version = cmd!("{root}/bin/jeroboam --version").read()?;
         ensure!(version.contains(&format!("({head:.7}")), "{version} was not built from {head}");
         files::copy(&format!("{root}/bin/jeroboam"), &files::cache(super::RELEASE))
