@@ -132,6 +132,7 @@ pub(crate) struct Fixture {
     stop: CancellationToken,
     running: JoinSet<Result<(), conductor::Error>>,
     settings: Settings,
+    raft_settings: raft::Settings,
     receiver: Receiver,
 }
 
@@ -158,8 +159,8 @@ impl Fixture {
         model::planted::arm().unwrap();
         let (disk, rng) = (SimDisk::new(1), Arc::new(Counting::default()));
         let store = Store::create(disk.attach(), Uuid::from_u128(77), 1).await.unwrap();
-        let member = raft::bootstrap(Boot { settings: raft_settings, ..boot(store, &rng) }, Instant::now() + LIMIT).await.unwrap();
-        Self::start(disk, rng, member, ScriptedBackend::default(), (settings, receiver)).await
+        let member = raft::bootstrap(Boot { settings: raft_settings.clone(), ..boot(store, &rng) }, Instant::now() + LIMIT).await.unwrap();
+        Self::start(disk, rng, member, ScriptedBackend::default(), (settings, raft_settings, receiver)).await
     }
 
     async fn start(
@@ -167,7 +168,7 @@ impl Fixture {
         rng: Arc<Counting>,
         member: Member,
         outside: ScriptedBackend,
-        (settings, receiver): (Settings, Receiver),
+        (settings, raft_settings, receiver): (Settings, raft::Settings, Receiver),
     ) -> Self {
         let handle = member.handle();
         let conductor = Conductor::new(handle.clone(), outside.registry(), settings.clone(), rng.clone());
@@ -177,7 +178,7 @@ impl Fixture {
         let stop = CancellationToken::new();
         let mut running = JoinSet::new();
         running.spawn(conductor.run(stop.clone()));
-        let rig = Self { outside, metrics, handle, disk, rng, member, stop, running, settings, receiver };
+        let rig = Self { outside, metrics, handle, disk, rng, member, stop, running, settings, raft_settings, receiver };
         rig.announce().await;
         rig
     }
@@ -213,8 +214,8 @@ impl Fixture {
         while self.running.join_next().await.is_some() {}
         self.member.abort().await;
         let store = Store::open(self.disk.attach(), Expect::default()).unwrap();
-        let member = raft::restart(boot(store, &self.rng)).await.unwrap();
-        Self::start(self.disk, self.rng, member, self.outside, (self.settings, self.receiver)).await
+        let member = raft::restart(Boot { settings: self.raft_settings.clone(), ..boot(store, &self.rng) }).await.unwrap();
+        Self::start(self.disk, self.rng, member, self.outside, (self.settings, self.raft_settings, self.receiver)).await
     }
 
     /// Returns a backup of the state.

@@ -36,7 +36,10 @@ struct Cluster {
 
 impl Cluster {
     async fn new(workers: u32, labels: &[(&str, &str)]) -> Self {
-        let rig = Fixture::new().await;
+        // These tests span hours. The heartbeats of a lone member would be most of their work.
+        let (heartbeat, election) = (Duration::from_millis(500), Duration::from_millis(1500));
+        let timers = raft::Settings { heartbeat, election_min: election, election_max: 2 * election, ..raft::Settings::default() };
+        let rig = Fixture::with_raft(timers).await;
         let mut create = rig.rng.creation(KUBERNETES.driver, rig.template(TemplateSpec { coe: "kubernetes".to_owned(), ..swarm() }).await);
         create.node_count = workers;
         create.spec.labels = LABELS.iter().chain(labels).map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();

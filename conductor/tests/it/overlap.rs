@@ -275,15 +275,20 @@ impl History {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn overlapping_requests_remove_exactly_the_named_nodes_and_all_take_effect() {
+#[test]
+fn overlapping_requests_remove_exactly_the_named_nodes_and_all_take_effect() {
     let (mut merged, mut queued, mut named, mut healed) = (0, 0, 0, 0);
     for seed in 0..SEEDS {
-        let mut history = History::start(seed).await;
-        for _ in 0..REQUESTS {
-            history = Box::pin(history.step()).await;
-        }
-        history.check_result().await;
+        // A runtime of its own, or the members of earlier seeds would keep running.
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+        let history = runtime.block_on(async {
+            let mut history = History::start(seed).await;
+            for _ in 0..REQUESTS {
+                history = Box::pin(history.step()).await;
+            }
+            history.check_result().await;
+            history
+        });
         merged += history.overlaps.0;
         queued += history.overlaps.1;
         named += history.named.len();

@@ -1,6 +1,7 @@
 //! The command line: commands, flags, config keys and exit codes.
 //!
-//! Flags and keys are recorded from the help and the defaults, but checked by use, so that a hidden alias satisfies the gate.
+//! Flags and keys are recorded from the help and the defaults. One that is no longer shown there is checked by use, so that a hidden alias
+//! satisfies the gate.
 
 use std::{
     path::Path,
@@ -59,9 +60,10 @@ fn options(help: &str) -> impl Iterator<Item = String> {
 }
 
 /// The lines of [`flags`] that `binary` does not accept.
-pub(crate) fn rejected_flags(binary: &Path, flags: &Lines) -> Result<Vec<String>> {
+pub(crate) fn rejected_flags(binary: &Path, released: &Lines) -> Result<Vec<String>> {
     let mut rejected = Vec::new();
-    for line in flags {
+    // The help is generated from the parser, so the flags that it shows are accepted.
+    for line in released.difference(&flags(binary)?) {
         let line = line.strip_suffix('=').map_or_else(|| line.clone(), |flag| format!("{flag}=1"));
         // The parser reads from the left, so `--help` stops the command only after the flag was recognised.
         let output = run(binary, &line.split(' ').skip(1).chain(["--help"]).collect::<Vec<_>>())?;
@@ -88,13 +90,15 @@ pub(crate) fn config_keys(binary: &Path) -> Result<Lines> {
     Ok(lines)
 }
 
-/// The lines of [`config_keys`] that `binary` does not accept. Each has a file of its own, because the list holds a key's former names and
-/// defaults too.
+/// The lines of [`config_keys`] that `binary` does not accept. Today's lines are tried in one file. Every other has a file of its own,
+/// because the list holds a key's former names and defaults too.
 pub(crate) fn rejected_config_keys(binary: &Path, keys: &Lines) -> Result<Vec<String>> {
     let file = tempfile::NamedTempFile::new()?;
     let arguments = ["config", "show", "--config", &file.path().display().to_string(), "--set", "peer.insecure=true"];
     let mut rejected = Vec::new();
-    for line in keys {
+    let today = config_keys(binary)?;
+    let together = Vec::from_iter(keys.intersection(&today).map(String::as_str)).join("\n");
+    for line in keys.difference(&today).chain([&together]) {
         std::fs::write(&file, line)?;
         let output = run(binary, &arguments)?;
         if !output.status.success() {
