@@ -23,6 +23,8 @@ struct Tally {
     keep_going: bool,
     /// Parts of step names, each with whether a step has matched it. Empty means all steps.
     selection: BTreeMap<String, bool>,
+    /// Steps are only matched against the selection.
+    is_listing: bool,
 }
 
 impl Steps {
@@ -42,6 +44,15 @@ impl Steps {
     /// From now on only the steps whose names contain one of these texts run. Without any, all do.
     pub(crate) fn select(&self, texts: &[&str]) {
         self.tally().selection = texts.iter().map(|text| ((*text).to_owned(), false)).collect();
+    }
+
+    /// Fails if one of these texts is in no name of the steps of `suite`. None of them runs.
+    pub(crate) fn check_selection(&self, texts: &[&str], suite: impl FnOnce() -> Result<()>) -> Result<()> {
+        self.select(texts);
+        self.tally().is_listing = true;
+        suite()?;
+        let unmatched = std::mem::take(&mut *self.tally()).selection.into_iter().find(|(_, matched)| !matched);
+        unmatched.map_or(Ok(()), |(text, _)| bail!("no step's name contains {text:?}"))
     }
 
     /// Runs a step for which a skip is a failure.
@@ -94,9 +105,6 @@ impl Steps {
         if !tally.failed.is_empty() {
             bail!("FAILED: {}", tally.failed.join("; "));
         }
-        if let Some((text, _)) = tally.selection.iter().find(|(_, matched)| !**matched) {
-            bail!("no step's name contains {text:?}");
-        }
         println!("{} passed, 0 failed, {} skipped", tally.passed, tally.skips.values().sum::<usize>());
         println!("{suite}: PASS ({} s)", self.began.elapsed().as_secs());
         Ok(())
@@ -111,7 +119,7 @@ impl Tally {
             self.count("SKIPPED: the step was not selected");
             return false;
         }
-        true
+        !self.is_listing
     }
 
     /// Adds a step's tests and skips, and returns the number of its skips.
@@ -201,12 +209,12 @@ mod tests {
     #[test]
     fn other_steps_than_the_selected_are_skipped_and_a_selection_must_match() {
         let (_directory, steps) = steps();
-        steps.select(&["upgrade", "pakages"]);
-        assert!(steps.run("upgrade from a3c8d5e", || bail!("it ran")).is_err());
-        steps.run("packages", || bail!("it ran")).unwrap();
-        assert_eq!(steps.tally().skips.len(), 1);
-        steps.tally().failed.clear();
-        assert_eq!(steps.summarize("suite").unwrap_err().to_string(), "no step's name contains \"pakages\"");
+        let suite = || ["packages", "upgrade from a3c8d5e"].into_iter().try_for_each(|name| steps.run(name, || bail!("it ran")));
+        assert_eq!(steps.check_selection(&["upgrade", "pakages"], suite).unwrap_err().to_string(), "no step's name contains \"pakages\"");
+        steps.check_selection(&["upgrade"], suite).unwrap();
+        steps.select(&["upgrade"]);
+        assert_eq!(suite().unwrap_err().to_string(), "FAILED: upgrade from a3c8d5e");
+        assert_eq!(Vec::from_iter(steps.tally().skips.values()), [&1]);
     }
 
     #[test]

@@ -19,6 +19,9 @@ const ON_CLUSTERS: &str = "drivers-it";
 /// These tests get a step of their own.
 const NO_CLOUD: &[&str] = &["--skip", "real_cloud"];
 
+/// The test binaries that take longest. They start first, so that none runs alone at the end.
+const SLOWEST: &[&str] = &["node-it", "model-it", "conductor-it", "drivers-it", "api-it", "raft-it", "storage-it", "infrastructure-it"];
+
 /// Together, these take over half of the tests' time. `make check` leaves them to `make test`.
 const LONG: &str = "golden::apply_is_unchanged random::replicas_stay_equal key_pairs_per_cluster_are_limited cluster_queue_is_bounded
     oldest_events_are_pruned healing::random_failures overlap::overlapping_requests draining::rolling_restart draining::drain_under_load
@@ -39,42 +42,50 @@ pub(crate) fn check() -> Result<()> {
 pub(crate) fn test() -> Result<()> {
     let steps = Steps::new();
     let (_keystone, variables) = lint_and_build(&steps)?;
-    steps.run("tests", || rust_tests(|_| true, &variables, &[]))?;
-    examples_and_manual(&steps)?;
-    simulations(&steps, 20)?;
     let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
-    steps.run("chaos: failover, durability, real containers", || {
-        chaos(&program("jeroboam"), &variables, &[&["quick"], &campaigns[..]].concat())
-    })?;
+    let in_real_time = || {
+        steps.run("tests", || rust_tests(|_| true, &variables, &[]))?;
+        examples_and_manual(&steps)?;
+        steps.run("chaos: failover, durability, real containers", || {
+            chaos(&program("jeroboam"), &variables, &[&["quick"], &campaigns[..]].concat())
+        })
+    };
+    side_by_side(in_real_time, || simulations(&steps, 20))?;
     steps.summarize("test")
 }
 
 pub(crate) fn full(selection: &[&str]) -> Result<()> {
     let steps = Steps::new();
-    let (_keystone, mut variables) = lint_and_build(&steps)?;
+    steps.check_selection(selection, || full_steps(&steps, Variables::new()))?;
+    let (_keystone, variables) = lint_and_build(&steps)?;
     steps.keep_going();
     steps.select(selection);
+    full_steps(&steps, variables)?;
+    steps.summarize(if selection.is_empty() { "test-full" } else { "a part of test-full" })
+}
+
+fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
     steps.run("planted bugs", || planted(&[]))?;
     steps.run("a member with fault points", cargo::build_faulty)?;
     steps.run("the developers' manual", docs::rustdoc)?;
     steps.run("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
     steps.run("tests", || rust_tests(|target| target != ON_CLUSTERS, &variables, NO_CLOUD))?;
-    tests_on_clusters(&steps, variables.clone())?;
-    examples_and_manual(&steps)?;
+    tests_on_clusters(steps, variables.clone())?;
+    examples_and_manual(steps)?;
     steps.run("the web console in Chromium", || integrations::console(&["pages", "keystone"]))?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
-    simulations(&steps, 200)?;
-    let release = installations(&steps)?;
+    simulations(steps, 200)?;
+    installations(steps)?;
     for commit in ["a3c8d5e", "bbea2ef"] {
-        let upgrade = || chaos(&release, &variables, &["upgrade", "--previous", &cargo::previous(commit)?]);
+        let upgrade = || chaos(&release()?, &variables, &["upgrade", "--previous", &cargo::previous(commit)?]);
         steps.run(&format!("upgrade from {commit}, rollback, upgrade"), upgrade)?;
     }
-    steps.run("chaos on real members", || chaos(&release, &variables, &["quick"]))?;
+    steps.run("chaos on real members", || chaos(&release()?, &variables, &["quick"]))?;
     let chaos = program("chaos");
-    steps.run("fault scenarios", || cmd!("{chaos} --jeroboam {release} scenarios").run())?;
-    steps.run("combined faults: registers, 3 members", || cmd!("{chaos} --jeroboam {release} faults --seeds 0..6").run())?;
-    let ownership = cmd!("{chaos} --jeroboam {release} faults --seeds 0..3 --members 5 --workload ownership");
-    steps.run("combined faults: ownership, 5 members", || ownership.run())?;
+    let campaign = |arguments: &str| cmd!("{chaos} --jeroboam").args([release()?]).args(arguments.split(' ')).run();
+    steps.run("fault scenarios", || campaign("scenarios"))?;
+    steps.run("combined faults: registers, 3 members", || campaign("faults --seeds 0..6"))?;
+    steps.run("combined faults: ownership, 5 members", || campaign("faults --seeds 0..3 --members 5 --workload ownership"))?;
     // Always the same cells, so that the result does not depend on luck; `make chaos` runs all of them.
     steps.run("crash matrix: 40 cells", || cmd!("{chaos} matrix --sample 40 --seed 40").run())?;
     steps.run("the node image in QEMU", virtual_machine::run)?;
@@ -86,25 +97,36 @@ pub(crate) fn full(selection: &[&str]) -> Result<()> {
         integrations::tests_on_openstack(&[])
     })?;
     steps.run("tempest, OpenTofu and Horizon", || conformance::run(&[]))?;
-    steps.run("import from Magnum", integrations::import_magnum)?;
-    steps.summarize(if selection.is_empty() { "test-full" } else { "a part of test-full" })
+    steps.run("import from Magnum", integrations::import_magnum)
 }
 
-/// Returns the release build, which the chaos steps run.
-fn installations(steps: &Steps) -> Result<String> {
+/// The member that the chaos steps run: `JEROBOAM_BINARY`, or the release build, which an earlier run may have left.
+fn release() -> Result<String> {
+    if variable("JEROBOAM_BINARY").is_some() {
+        return Ok(cargo::member());
+    }
+    let release = cache(installation::RELEASE);
+    ensure!(is_of_head(&release)?, "there is no release build of this commit; select the step \"from git\" too, or set JEROBOAM_BINARY");
+    Ok(release)
+}
+
+fn is_of_head(binary: &str) -> Result<bool> {
+    let head = format!("({:.7}", cmd!("git rev-parse HEAD").read()?);
+    Ok(cmd!("{binary} --version").read().is_ok_and(|line| line.contains(&head)))
+}
+
+fn installations(steps: &Steps) -> Result<()> {
     let (release, dist) = (cache(installation::RELEASE), files::checkout("dist"));
     let install = |method| steps.run(&format!("installation from {method}"), || installation::test(method, &dist));
-    // A selection of later steps uses the last run's binary.
     steps.run("installation from git", || files::remove(&release).and_then(|()| installation::test("git", &dist)))?;
     steps.run("packages", || {
         // Without uncommitted changes, a second build would take a quarter of an hour to give the same program.
-        let head = format!("({:.7}", cmd!("git rev-parse HEAD").read()?);
-        if cmd!("{release} --version").read().is_ok_and(|line| line.contains(&head)) && cmd!("git status --porcelain").read()?.is_empty() {
+        if is_of_head(&release)? && cmd!("git status --porcelain").read()?.is_empty() {
             return package::pack(&release, &dist);
         }
         package::build(&dist).and_then(|()| files::copy(&target("release/jeroboam"), &release))
     })?;
-    ["deb", "image"].into_iter().try_for_each(install).map(|()| release)
+    ["deb", "image"].into_iter().try_for_each(install)
 }
 
 fn build_tests(steps: &Steps) -> Result<()> {
@@ -150,10 +172,11 @@ fn examples_and_manual(steps: &Steps) -> Result<()> {
     steps.run("the manual: links and quickstart", || docs::check(&[]))
 }
 
+/// They run in virtual time, so they can take the time that other steps leave idle.
 fn simulations(steps: &Steps, seeds: u32) -> Result<()> {
     [("whole", "the whole product", seeds), ("power", "power loss", 5 * seeds)].into_iter().try_for_each(|(kind, subject, seeds)| {
         let (simulate, range) = (program("simulate"), format!("0..{seeds}"));
-        steps.run(&format!("simulation: {seeds} seeds of {subject}"), || cmd!("{simulate} {kind} --seeds {range}").run())
+        steps.run(&format!("simulation: {seeds} seeds of {subject}"), || cmd!("nice -n 19 {simulate} {kind} --seeds {range}").run())
     })
 }
 
@@ -174,9 +197,7 @@ fn rust_tests(selects: fn(&str) -> bool, variables: &Variables, options: &[&str]
     let mut binaries = cargo::test_binaries(cargo::dev(&["test", "--workspace", "--locked"])?)?;
     binaries.retain(|binary| selects(&binary.target));
     ensure!(!binaries.is_empty(), "no test binary is selected");
-    // The integration tests take longest, so they start first; among them those that mostly wait.
-    let waits = |binary: &cargo::TestBinary| ["node-it", "raft-it"].contains(&binary.target.as_str());
-    binaries.sort_by_key(|binary| (!binary.target.ends_with("-it"), !waits(binary), format!("{}/Cargo.toml", binary.package)));
+    binaries.sort_by_key(|binary| SLOWEST.iter().position(|target| *target == binary.target).unwrap_or(SLOWEST.len()));
     let ((_directory, logs), threads) = (files::temporary()?, variable("RUST_TEST_THREADS").unwrap_or_else(|| "4".to_owned()));
     let log = |binary: &cargo::TestBinary| format!("{logs}/{}", files::base_name(&binary.executable));
     let results = in_parallel(
