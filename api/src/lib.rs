@@ -29,6 +29,7 @@ mod discovery;
 mod encrypt;
 mod error;
 mod health;
+mod join;
 mod lookup;
 mod metrics;
 mod openapi;

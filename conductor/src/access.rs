@@ -24,7 +24,7 @@ use crate::{
 };
 
 impl Shared {
-    /// Reads a [`ClusterView`] and adds the cluster's CAs if its driver uses them.
+    /// Reads a [`ClusterView`] and adds the cluster's CAs and ledger if its driver uses them.
     pub(crate) fn cluster_view(&self, view: &dyn View, id: ClusterId, asked: (bool, bool)) -> Result<Option<ClusterView>, Fault> {
         ClusterView::read(view, id, asked)?.map(|cluster_view| self.with_authorities(view, cluster_view)).transpose()
     }
@@ -41,6 +41,7 @@ impl Shared {
             cluster_view.desired.authorities =
                 CertificateAuthorities::new(cluster_secrets::query::of(view, id)?, self.settings.keyring.clone(), rotated)
                     .with_key_store(self.settings.key_store.clone());
+            cluster_view.desired.ledger = self.ledger.clone();
         }
         Ok(cluster_view)
     }

@@ -34,6 +34,7 @@ mod rpc;
 mod error;
 
 mod expire;
+mod ledger;
 
 pub mod metrics;
 

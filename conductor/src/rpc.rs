@@ -1,4 +1,4 @@
-//! Serves RPCs from other members: leases and plans on the leader; live status, logs and executions on a cluster's owner.
+//! Serves RPCs from other members: leases and plans on the leader; live status, logs, executions and booting nodes on a cluster's owner.
 //!
 //! A member that is not the owner, or holds no lease, returns a retryable error. The caller then looks up the owner again.
 
@@ -12,10 +12,12 @@ use model::{
     command::Balance,
     container,
     id::{ClusterId, ContainerId},
-    operation,
+    nodegroup, operation,
     peer::{
         Ended, ExecuteRequest, Grant, GrantRequest, Granted, LogsRequest, ObserveClusterRequest, ObserveClusterResponse,
-        ObserveContainerRequest, ObserveContainerResponse, Obstacles, Output, OwnershipStatus, PodLogsRequest, ReleaseRequest, method,
+        ObserveContainerRequest, ObserveContainerResponse, Obstacles, Output, OwnershipStatus, PodLogsRequest, ReleaseRequest,
+        join::{JoinRequest, JoinResponse},
+        method,
         plan::{PlanRequest, PlanResponse, Question},
     },
     workload,
@@ -61,6 +63,7 @@ impl CallHandler for PeerService {
             method::LOOK_CONTAINER => self.container_status(decode::<ObserveContainerRequest>(body)?.container).await.map(encode),
             method::LOOK_CLUSTER => self.cluster_status(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             method::OBSTACLES => self.obstacles(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
+            method::JOIN => self.join(&decode(body)?).await.map(encode),
             other => Err(Refused::new(format!("unknown peer RPC {other}"))),
         }
     }
@@ -210,6 +213,20 @@ impl PeerService {
         let call = self.shared.caller(id, worker.epoch, "show").makes(obstacles::find(&self.shared, &cluster_view.desired));
         let found = timeout(drivers::limit::LOOK, call).await.map_err(|_| timed_out())?.map_err(|error| to_refusal(&error))?;
         Ok(Obstacles { obstacles: found })
+    }
+
+    async fn join(&self, request: &JoinRequest) -> Result<JoinResponse, Refused> {
+        let (view, id, broken) = (self.view().await?, request.cluster, |fault: model::Fault| Refused::new(fault.to_string()));
+        let worker = self.owned(&view, id)?;
+        let mut desired = self.shared.endpoint_view(&*view, id).map_err(broken)?.ok_or_else(not_the_owner)?.desired;
+        desired.groups = nodegroup::query::of_cluster(&*view, id).map_err(broken)?;
+        drop(view);
+        let join = async { self.shared.registry.provisioner(&desired)?.join(worker.epoch, &desired, request).await };
+        let response =
+            timeout(drivers::limit::LOOK, self.shared.caller(id, worker.epoch, "join").makes(join)).await.map_err(|_| timed_out())?;
+        response
+            .inspect_err(|error| tracing::warn!(cluster = %id, %error, "failed to respond to a booting node"))
+            .map_err(|error| to_refusal(&error))
     }
 
     async fn logs(&self, request: LogsRequest) -> Result<ByteStream<Refused>, Refused> {

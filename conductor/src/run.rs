@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use drivers::Registry;
+use drivers::{Registry, ledger::LedgerHandle};
 use raft::{CallHandler, Handle, platform::RandomSource};
 use tokio::{sync::Notify, task::JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -12,6 +12,7 @@ use crate::{
     credentials::Credentials,
     error::Error,
     expire,
+    ledger::RaftLedger,
     metrics::Metrics,
     orphans::Spared,
     outbox::{self, Sink},
@@ -40,7 +41,10 @@ impl Conductor {
         let grants = Arc::new(Grants::new(settings.lease, settings.margin));
         let metrics = Arc::new(Metrics::default());
         let (lease, credentials, spared, polls) = (Lease::default(), Credentials::default(), Spared::default(), PollLimiter::default());
-        let shared = Arc::new(Shared { handle, registry, settings, rng, lease, metrics, credentials, spared, polls });
+        let store =
+            RaftLedger { handle: handle.clone(), registry: registry.clone(), keyring: settings.keyring.clone(), timeout: settings.write };
+        let ledger = LedgerHandle::new(Arc::new(store));
+        let shared = Arc::new(Shared { handle, registry, settings, rng, lease, metrics, credentials, ledger, spared, polls });
         Self { shared, grants, handles: Arc::default(), sinks: Vec::new() }
     }
 

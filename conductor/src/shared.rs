@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::Caller;
+use drivers::{Caller, ledger::LedgerHandle};
 use model::{
     MemberId, Refusal,
     command::{Actor, Command},
@@ -29,6 +29,7 @@ pub(crate) struct Shared {
     pub(crate) lease: Lease,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) credentials: Credentials,
+    pub(crate) ledger: LedgerHandle,
     pub(crate) spared: Spared,
     pub(crate) polls: PollLimiter,
 }

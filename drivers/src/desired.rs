@@ -8,7 +8,7 @@ use model::{
     template::TemplateSpec,
 };
 
-use crate::{access::Access, authorities::CertificateAuthorities, engine_id, trust::Trust};
+use crate::{access::Access, authorities::CertificateAuthorities, engine_id, ledger::LedgerHandle, trust::Trust};
 
 /// The desired state of a cluster. It refers to cloud resources by ID wherever one is recorded.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -39,6 +39,8 @@ pub struct DesiredCluster {
     pub authorities: CertificateAuthorities,
     /// The cluster's Keystone trust. Set only for calls that pass it to the nodes.
     pub trust: Option<Trust>,
+    /// The access to the cluster's ledger, if its provisioner uses the cluster's CAs.
+    pub ledger: LedgerHandle,
 }
 
 impl DesiredCluster {
@@ -63,6 +65,7 @@ impl DesiredCluster {
             access: None,
             authorities: CertificateAuthorities::default(),
             trust: None,
+            ledger: LedgerHandle::default(),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Drivers create, observe and change clusters in external systems.
 //!
-//! A [`Provisioner`] creates a cluster's endpoint: a Heat stack ([`heat`]), or a share of an existing Docker Engine ([`local`]), Kubernetes
-//! ([`attach`]) or Marathon ([`mesos`]). An [`Engine`] is the client for that endpoint ([`docker`], [`swarm`], [`kubernetes`], [`mesos`]).
+//! A [`Provisioner`] creates a cluster's endpoint: servers in a cloud ([`native`]), a Heat stack ([`heat`]), or a share of an existing
+//! Docker Engine ([`local`]), Kubernetes ([`attach`]) or Marathon ([`mesos`]). An [`Engine`] is the client for that endpoint ([`docker`],
+//! [`swarm`], [`kubernetes`], [`mesos`]).
 //! The [`Registry`] selects the provisioner by the cluster's driver name, and the engine by its COE (container orchestration engine).
 //!
 //! # Invariants
@@ -11,9 +12,9 @@
 //! * **Resources carry a [`Mark`]** (cluster, epoch and operation) as labels or tags, and **requests carry a [`Caller`]**, polls included.
 //!   [`Engine::watch`] has no caller, because it serves all clusters at an endpoint.
 //! * **Every call has a timeout** from [`limit`], and its [`Error`] says whether the effect may still happen.
-//! * Drivers keep no state and make no decisions; that is the conductor's job. Members that share an endpoint need no coordination here.
+//! * Drivers keep no state in memory. A backend that cannot hold it needs a [`ledger`]. Members that share an endpoint need no coordination here.
 //!
-//! There are no retries, no clocks besides `tokio::time`, no randomness except for keys, and no knowledge of the Raft log.
+//! There is no randomness except for keys and tokens. Besides `tokio::time`, clocks and the Raft log are reached only through a ledger.
 //!
 //! Start with the traits in [`engine`] and [`provision`], then [`registry`]. The feature `contract` adds the module `contract`, the
 //! conformance suite that every driver must pass.
@@ -24,6 +25,7 @@ pub mod authorities;
 mod boot;
 mod bounded_output;
 pub mod caller;
+pub mod cloud;
 mod components;
 #[cfg(feature = "contract")]
 pub mod contract;
@@ -34,10 +36,12 @@ pub mod engine_id;
 pub mod error;
 pub mod heat;
 pub mod kubernetes;
+pub mod ledger;
 pub mod limit;
 pub mod local;
 pub mod mark;
 pub mod mesos;
+pub mod native;
 pub mod observed;
 pub mod provision;
 pub mod registry;

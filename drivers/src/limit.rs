@@ -1,11 +1,13 @@
 //! Timeouts and size limits of driver calls.
 //!
-//! A call that exceeds its timeout fails with [`Error::Timeout`](crate::Error::Timeout). That cancels nothing in the backend, so a step's
+//! A call that exceeds its timeout fails with [`Error::Timeout`]. That cancels nothing in the backend, so a step's
 //! intent declares the longer [`effect`] duration. Dropping a call early also leaves its outcome unknown.
 
 use std::time::Duration;
 
 use model::operation::Kind;
+
+use crate::error::Error;
 
 /// Timeout for reading an endpoint, a container or a list.
 pub const LOOK: Duration = Duration::from_secs(10);
@@ -71,4 +73,12 @@ pub const fn call(kind: Kind) -> Duration {
 /// Returns how long after its start a call of such an operation may still take effect.
 pub const fn effect(kind: Kind) -> Duration {
     call(kind).saturating_add(TAIL)
+}
+
+/// Runs calls to the cloud with a timeout. `what` names the action in the error.
+pub(crate) async fn with_timeout<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    match tokio::time::timeout(limit, call).await {
+        Ok(result) => result,
+        Err(_) => Err(Error::Timeout(format!("the cloud did not {what} within {} s", limit.as_secs()))),
+    }
 }

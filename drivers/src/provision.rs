@@ -30,7 +30,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use model::{cluster::obstacle::Obstacle, operation::Kind, template::TemplateSpec};
+use model::{
+    cluster::obstacle::Obstacle,
+    operation::Kind,
+    peer::join::{JoinRequest, JoinResponse},
+    template::TemplateSpec,
+};
 
 use crate::{
     desired::{DesiredCluster, DesiredContainer},
@@ -134,6 +139,11 @@ pub trait Provisioner: Send + Sync {
     /// Passes the cluster's trust to its nodes, replacing the previous one.
     async fn install_trust(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         unsupported(cluster, "pass a trust to its nodes")
+    }
+
+    /// Responds to a booting node, as the owner in `epoch`. It makes no call to the cloud.
+    async fn join(&self, _epoch: u64, cluster: &DesiredCluster, _request: &JoinRequest) -> Result<JoinResponse, Error> {
+        unsupported(cluster, "respond to booting nodes")
     }
 
     /// Creates or finds a container's Cinder volumes, and attaches them to its node, by default the one that runs the cluster's engine.

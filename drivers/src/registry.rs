@@ -20,7 +20,7 @@ use crate::{
     engine::{Connector, Engine},
     engine_id,
     error::Error,
-    heat, local, mesos,
+    heat, local, mesos, native,
     observed::Provisioned,
     provision::Provisioner,
     trust::{self, Trusts},
@@ -53,6 +53,7 @@ macro_rules! drivers {
 drivers! {
     local: String, "drivers.docker.endpoint", local::LocalCapabilities, local::build;
     marathon: mesos::Settings, "drivers.marathon", mesos::MarathonCapabilities, mesos::build;
+    openstack: native::Settings, "drivers.openstack", native::NativeCapabilities, native::build;
     heat: heat::Settings, "drivers.heat", heat::HeatCapabilities, heat::build;
     attach: attach::Settings, "drivers.attach", attach::AttachCapabilities, attach::build;
 }

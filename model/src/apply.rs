@@ -14,7 +14,7 @@ use crate::{
     event::retention,
     federation,
     idempotency::{key, origin},
-    keypair, member,
+    keypair, ledger, member,
     meta::Meta,
     node, nodegroup, operation,
     outcome::Outcome,
@@ -190,6 +190,7 @@ fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
         Command::KeyPairDelete(command) => keypair::apply::delete(context, &command),
         Command::CaExpiryWarning(command) => cluster_secrets::warning::warn(context, &command),
         Command::SecretsReseal(command) => cluster_secrets::contents::reencrypt(context, command),
+        Command::LedgerWrite(command) => ledger::write(context, command),
         Command::SecretsRotate(command) => cluster_secrets::apply::rotate(context, &command),
     }
 }

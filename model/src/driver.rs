@@ -7,6 +7,7 @@ use std::fmt::Debug;
 
 use crate::{
     cluster::ClusterSpec,
+    ledger::{Inventory, LedgerRow},
     network::{Cidr, ClusterRanges},
     nodegroup::NodeGroup,
     template::TemplateSpec,
@@ -124,6 +125,11 @@ pub trait Capabilities: Debug + Sync {
     /// Checks that a kubeconfig signed by the cluster's CA gives access.
     fn check_kubeconfig(&self) -> Result<(), String> {
         Err(self.unsupported("issue a kubeconfig"))
+    }
+
+    /// Describes the rows of a cluster's ledger.
+    fn inventory(&self, _rows: &[LedgerRow]) -> Result<Inventory, String> {
+        Err(format!("driver {} does not record a cluster's cloud resources", self.name()))
     }
 
     /// The message for an action that is up to the administrator of the endpoint.

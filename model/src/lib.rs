@@ -24,6 +24,7 @@ pub mod federation;
 pub mod id;
 pub mod idempotency;
 pub mod keypair;
+pub mod ledger;
 mod legacy;
 pub mod lookup;
 pub mod member;

@@ -14,6 +14,7 @@ use crate::{
     ownership::Reason,
 };
 
+pub mod join;
 pub mod plan;
 
 /// RPC method names.
@@ -36,6 +37,8 @@ pub mod method {
     pub const LOOK_CLUSTER: &str = "cluster.look";
     /// [`super::ObserveClusterRequest`] → [`super::Obstacles`].
     pub const OBSTACLES: &str = "cluster.obstacles";
+    /// [`super::join::JoinRequest`] → [`super::join::JoinResponse`].
+    pub const JOIN: &str = "cluster.join";
     /// [`super::LogsRequest`] → stream of [`super::Output`].
     pub const LOGS: &str = "container.logs";
     /// [`super::PodLogsRequest`] → stream of [`super::Output`].

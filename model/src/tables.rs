@@ -23,6 +23,8 @@ pub mod table {
     pub const INDEX: u8 = b'x';
     /// Key pairs by ID.
     pub const KEY_PAIR: u8 = b'y';
+    /// The rows of ledgers by cluster and name.
+    pub const LEDGER: u8 = b'b';
     /// Members of the Raft group by number.
     pub const MEMBER: u8 = b'm';
     /// Metadata: counters, versions, log time.

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 12;
+pub const VERSION: u32 = 13;
 
 /// The cluster version of an empty state, and the lowest that this build writes. Older builds were never released; they stop with an error
 /// at the first entry of this version.
@@ -98,6 +98,7 @@ pub fn of(meta: &Meta) -> u32 {
 pub fn needed(command: &Command) -> u32 {
     match command {
         Command::TemplateImport(_) | Command::QuotaImport(_) => 10,
+        Command::LedgerWrite(_) => 13,
         _ => FIRST,
     }
 }

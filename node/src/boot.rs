@@ -259,9 +259,9 @@ mod tests {
     }
 
     #[test]
-    fn only_heat_asks_for_trusts_even_on_a_member_without_it() {
+    fn only_the_cloud_drivers_ask_for_trusts_even_on_a_member_without_them() {
         let with_trust = api_settings(&config(&[])).catalog.iter().filter(|driver| driver.uses_trust());
-        assert_eq!(with_trust.map(|driver| driver.name()).collect::<Vec<_>>(), ["heat"]);
+        assert_eq!(with_trust.map(|driver| driver.name()).collect::<Vec<_>>(), ["openstack", "heat"]);
     }
 
     #[tokio::test]

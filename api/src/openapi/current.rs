@@ -51,6 +51,10 @@ pub(super) const LINES: &[Line] = &[
         "Returns a kubeconfig with a newly issued client key and certificate; Kubernetes clusters only.",
     ),
     plain("GET /v1/clusters/{cluster}/nodes", "Lists a cluster's nodes as last observed."),
+    plain(
+        "GET /v1/clusters/{cluster}/resources",
+        "Lists a cluster's cloud resources and the progress of its nodes; driver openstack only.",
+    ),
     plain("PATCH /v1/credentials/{cluster}", "Rotates a cluster's credentials and keeps its CA (from 1.12 on)."),
     plain("GET /v1/clusters/{cluster}/nodegroups", "Lists a cluster's node groups (from 1.9 on)."),
     fields("POST /v1/clusters/{cluster}/nodegroups", nodegroup::declare_fields, "Creates a node group (from 1.9 on)."),

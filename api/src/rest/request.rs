@@ -234,6 +234,9 @@ async fn admit(app: &Shared, parts: &Parts, matched: &Result<Matched, Error>) ->
     if route.is_some_and(|route| route.path == crate::console::LOGIN_PATH) {
         app.guard.login(parts).inspect_err(|_| app.metrics.limited("source"))?;
     }
+    if route.is_some_and(|route| route.path == crate::join::PATH) {
+        app.guard.join(parts).inspect_err(|_| app.metrics.limited("source"))?;
+    }
     if route.is_some_and(|route| matches!(route.form, Form::Public | Form::PublicVersioned)) {
         return Ok((app.anonymous.clone(), false));
     }

@@ -16,7 +16,7 @@ use crate::{
     app::App,
     console, discovery,
     error::Error,
-    health, openapi,
+    health, join, openapi,
     resource::{
         certificate, cluster, container, credential, federation, keypair, mservice, node, nodegroup, operation, quota, stats, template,
         workload::{
@@ -224,6 +224,7 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Post "/v1/clusters/{cluster}/actions/upgrade", NONE, Json, cluster::actions::upgrade),
     line!(Get "/v1/clusters/{cluster}/kubeconfig", NONE, Json, certificate::kubeconfig::show),
     line!(Get "/v1/clusters/{cluster}/nodes", PAGE, Json, node::current::list),
+    line!(Get "/v1/clusters/{cluster}/resources", NONE, Json, cluster::resources::show),
     line!(Get "/v1/clusters/{cluster}/nodegroups", GROUPS, Json, nodegroup::current::list),
     line!(Post "/v1/clusters/{cluster}/nodegroups", NONE, Json, nodegroup::current::create),
     line!(Get "/v1/clusters/{cluster}/nodegroups/{nodegroup}", NONE, Json, nodegroup::current::show),
@@ -335,8 +336,9 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Delete "/v1/jeroboam/sinks/{sink}", NONE, Json, admin::sinks::close),
 ];
 
-/// The web console's routes. They change with the console, so they are not in the OpenAPI document.
-static CONSOLE_ROUTES: &[Route] = &[
+/// The routes of the web console and of booting nodes. Their only clients ship with the member, so they are not in the OpenAPI document.
+static INTERNAL_ROUTES: &[Route] = &[
+    line!(Post "/v1/join", NONE, Public, join::join),
     line!(Get "/console", NONE, Public, console::files::page),
     line!(Get "/console/assets/{file}", NONE, Public, console::files::asset),
     line!(Post "/console/login", NONE, Public, console::session::login),
@@ -363,7 +365,7 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(Table::default);
 impl Default for Table {
     fn default() -> Self {
         let mut by_word: HashMap<&'static str, Vec<&'static Route>> = HashMap::new();
-        for route in ROUTES.iter().chain(CONSOLE_ROUTES) {
+        for route in ROUTES.iter().chain(INTERNAL_ROUTES) {
             by_word.entry(word(route.path)).or_default().push(route);
         }
         Self { by_word }
@@ -503,7 +505,7 @@ mod tests {
 
     #[test]
     fn no_route_shadows_another() {
-        for route in ROUTES.iter().chain(CONSOLE_ROUTES) {
+        for route in ROUTES.iter().chain(INTERNAL_ROUTES) {
             let path = route.path.replace(['{', '}'], "");
             let found = find(route.verb.word().parse().unwrap(), &path).unwrap().0;
             assert_eq!(found, format!("{route:?}"));

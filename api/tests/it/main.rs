@@ -19,6 +19,7 @@ mod events;
 mod federations;
 mod http_rules;
 mod import;
+mod join;
 mod keypairs;
 mod keystone;
 mod lookups;

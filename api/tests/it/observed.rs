@@ -46,7 +46,7 @@ pub(crate) async fn request(driver: &str, coe: &str, mut fields: Value) -> (Serv
     let server = Server::start().await;
     let reading = server.handle.read(Consistency::Linearizable, soon()).await.unwrap();
     let mut member = member::query::all(&*reading.view).unwrap().remove(0);
-    member.drivers.push("heat".to_owned());
+    member.drivers.extend(["heat", "openstack"].map(str::to_owned));
     write(&server, Command::MemberStarted(MemberStarted { member })).await;
     let template = json!({"name": "t", "coe": coe, "image_id": "i", "driver": driver, "flavor_id": "small"});
     server.post("/v1/clustertemplates", &template.to_string()).at("1.10").send().await.is(201);

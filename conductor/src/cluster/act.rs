@@ -30,7 +30,10 @@ pub(crate) async fn call(
         DELEGATE => trust::delegate(shared, job).await,
         RETURN => trust::revoke(shared, job, kind == Kind::ClusterDelete).await,
         _ => {
-            let trust = if passes_trust(kind) { trust::credentials(shared, job).await? } else { None };
+            let trust = match job.cluster_secrets.as_ref().filter(|_| passes_trust(kind)) {
+                Some(secrets) => trust::credentials(&shared.registry, shared.settings.keyring.as_ref(), secrets).await?,
+                None => None,
+            };
             let with_trust = trust.map(|trust| DesiredCluster { trust: Some(trust), ..desired.clone() });
             provision(shared, (kind, job), mark, with_trust.as_ref().unwrap_or(desired)).await
         }

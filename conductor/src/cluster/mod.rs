@@ -16,4 +16,4 @@ pub(crate) mod obstacles;
 
 pub(crate) mod deposit;
 
-mod trust;
+pub(crate) mod trust;

@@ -3,12 +3,12 @@
 //! The log records which trustees may exist and they are found by name, so any later owner can continue. Secrets are decrypted for one call
 //! only.
 
-use drivers::{Error, Trust};
+use drivers::{Error, Registry, Trust};
 use model::cluster_secrets::{
     ClusterSecrets, Encrypted,
     trust::{PASSWORD, TOKEN, trustee},
 };
-use secrets::{Secret, Wrapped};
+use secrets::{DataKey, Keyring, Secret, Wrapped};
 
 use crate::{cluster::job::Job, reconcile::effect::Effect, shared::Shared};
 
@@ -17,9 +17,10 @@ pub(super) async fn delegate(shared: &Shared, job: &Job) -> Result<Effect, Error
     let (Some(cluster_secrets), Some(trustor)) = (&job.cluster_secrets, &job.trustor) else {
         return Err(Error::Refused("cannot create a Keystone trust: the requester's token is no longer stored".to_owned()));
     };
+    let keyring = shared.settings.keyring.as_ref();
     let (token, password) = (
-        decrypt_field(shared, cluster_secrets, TOKEN, &trustor.token)?,
-        decrypt_field(shared, cluster_secrets, PASSWORD, &trustor.password)?,
+        decrypt_field(keyring, cluster_secrets, TOKEN, &trustor.token)?,
+        decrypt_field(keyring, cluster_secrets, PASSWORD, &trustor.password)?,
     );
     let name = trustee(cluster_secrets.cluster, cluster_secrets.next_turn());
     let delegated = shared.registry.trusts()?.delegate(&name, text(&password), text(&token)).await?;
@@ -39,12 +40,15 @@ pub(super) async fn revoke(shared: &Shared, job: &Job, all: bool) -> Result<Effe
 }
 
 /// Returns the trust credentials for the cluster's nodes, if it has a trust.
-pub(super) async fn credentials(shared: &Shared, job: &Job) -> Result<Option<Trust>, Error> {
-    let Some(cluster_secrets) = &job.cluster_secrets else { return Ok(None) };
+pub(crate) async fn credentials(
+    registry: &Registry,
+    keyring: Option<&Keyring>,
+    cluster_secrets: &ClusterSecrets,
+) -> Result<Option<Trust>, Error> {
     let Some(trust) = cluster_secrets.last_trust() else { return Ok(None) };
-    let password = decrypt_field(shared, cluster_secrets, PASSWORD, &trust.password)?;
+    let password = decrypt_field(keyring, cluster_secrets, PASSWORD, &trust.password)?;
     Ok(Some(Trust {
-        auth_url: shared.registry.trusts()?.public_url().await?,
+        auth_url: registry.trusts()?.public_url().await?,
         trustee_user_id: trust.trustee_user_id.clone(),
         trustee_password: text(&password).to_owned(),
         trust_id: trust.trust_id.clone(),
@@ -55,11 +59,17 @@ fn text(secret: &Secret) -> &str {
     secret.text().unwrap_or_default()
 }
 
-/// Decrypts a field of the cluster. Errors are transient, because another member may have the key.
-fn decrypt_field(shared: &Shared, cluster_secrets: &ClusterSecrets, field: &str, encrypted: &Encrypted) -> Result<Secret, Error> {
-    let keyring = shared.settings.keyring.as_ref();
+/// Unwraps the cluster's data key. Errors are transient, because another member may have the encryption key.
+pub(crate) fn data_key(keyring: Option<&Keyring>, cluster_secrets: &ClusterSecrets) -> Result<DataKey, Error> {
     let keyring = keyring.ok_or_else(|| Error::Broken("this member has no encryption key; set secrets.key_file".to_owned()))?;
     let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
-    let decrypted = keyring.data_key(*cluster_secrets.cluster.bytes(), &wrapped).and_then(|key| key.decrypt(field, &encrypted.bytes));
-    decrypted.map_err(|error| Error::Broken(format!("failed to decrypt the cluster's trust credentials: {error}")))
+    keyring.data_key(*cluster_secrets.cluster.bytes(), &wrapped).map_err(decryption_failed)
+}
+
+fn decrypt_field(keyring: Option<&Keyring>, cluster_secrets: &ClusterSecrets, field: &str, encrypted: &Encrypted) -> Result<Secret, Error> {
+    data_key(keyring, cluster_secrets)?.decrypt(field, &encrypted.bytes).map_err(decryption_failed)
+}
+
+fn decryption_failed(error: secrets::Error) -> Error {
+    Error::Broken(format!("failed to decrypt the cluster's credentials: {error}"))
 }

@@ -12,12 +12,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::role::Role;
+use serde::{Deserialize, Serialize};
+
+use crate::{role::Role, spec::NodeId};
 
 const MAX_DEFINITE_FAILURES: u32 = 3;
 
 /// The state of an entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
     /// The create request may have been sent, and its outcome is not known.
     Intended,
@@ -41,7 +43,7 @@ impl State {
 }
 
 /// One attempt to create a resource, or a borrowed resource.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     /// Its number in the ledger, which is never reused.
     pub serial: u64,
@@ -69,7 +71,7 @@ impl Entry {
 }
 
 /// The failures of a role since it last had a ready resource.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
     /// All failed attempts; they determine the backoff.
     pub attempts: u32,
@@ -134,6 +136,12 @@ pub struct Ledger {
 }
 
 impl Ledger {
+    /// Rebuilds a ledger from its stored parts.
+    pub fn restore(entries: Vec<Entry>, failures: BTreeMap<Role, Failure>, next_serial: u64) -> Self {
+        let live = entries.iter().filter(|entry| entry.state.is_live()).map(|entry| (entry.role.clone(), entry.serial)).collect();
+        Self { entries: entries.into_iter().map(|entry| (entry.serial, entry)).collect(), live, failures, next_serial }
+    }
+
     /// All entries, oldest first.
     pub fn entries(&self) -> impl Iterator<Item = &Entry> {
         self.entries.values()
@@ -167,6 +175,17 @@ impl Ledger {
     /// Whether no resource exists or can still appear. Until then, even a deleted cluster needs a pass now and then.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
+    }
+
+    /// The changes that give up a node's server, so that the next passes build another.
+    ///
+    /// The node's other resources go with it: when Nova cleans up a failed or late server, it unbinds that server's port and volumes, even
+    /// if another server has them by then. A [permanent](crate::spec::Node::is_permanent) node loses only its boot volume.
+    pub fn retire(&self, node: &NodeId, is_permanent: bool) -> Vec<Change> {
+        let roles = Role::of_node(node).into_iter().filter(|role| !is_permanent || matches!(role, Role::Server(_) | Role::BootVolume(_)));
+        let give_up =
+            |entry: &Entry| if entry.state == State::Intended { Change::Abandon(entry.serial) } else { Change::Condemn(entry.serial) };
+        roles.filter_map(|role| self.live(&role)).map(give_up).collect()
     }
 
     /// Applies all changes, or none.

@@ -29,6 +29,7 @@ mod report;
 mod role;
 pub mod spec;
 
+pub use client::{Marked, marked};
 pub use ledger::{Change, Entry, Failure, InvalidChange, Ledger, State};
 pub use reconciler::{Owner, Reconciler};
 pub use report::{Addresses, NodeReport, Problem, Report, Stage};

@@ -5,6 +5,8 @@ use std::{
     fmt,
 };
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
     ledger::{Ledger, State},
     observation::{Health, Observation, Presence},
@@ -52,7 +54,7 @@ impl fmt::Display for Problem {
 }
 
 /// The addresses of a node or a load balancer.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Addresses {
     /// The address in the nodes' subnet.
     pub fixed: Option<String>,
@@ -72,7 +74,7 @@ pub struct NodeReport {
 }
 
 /// The stage of a node's server. [`Report::problems`] has the causes of failures.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stage {
     /// It waits for its port, its volumes, quota or its next attempt.
     Preparing,

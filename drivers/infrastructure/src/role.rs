@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, fmt};
 
 use openstack::Collection;
+use serde::{Deserialize, Serialize};
 
 use crate::spec::{Network, NodeId, Spec, Tier, Volume};
 
@@ -23,6 +24,24 @@ pub enum Kind {
 }
 
 impl Kind {
+    pub(crate) const ALL: [Self; 10] = [
+        Self::Network,
+        Self::Subnet,
+        Self::Router,
+        Self::SecurityGroup,
+        Self::ServerGroup,
+        Self::Balancer,
+        Self::Port,
+        Self::Volume,
+        Self::Server,
+        Self::FloatingIp,
+    ];
+
+    /// Its name in OpenStack's APIs, such as `security_group`.
+    pub fn word(self) -> &'static str {
+        self.collection().key
+    }
+
     pub(crate) fn collection(self) -> Collection {
         match self {
             Self::Network => Collection::NETWORKS,
@@ -46,7 +65,7 @@ impl Kind {
 /// The job of one resource. At most one live resource has each role.
 ///
 /// The order is the priority of creation: a node's floating IP comes last, because the server can boot without it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Role {
     /// The nodes' network.
     Network,
@@ -150,6 +169,10 @@ impl Spec {
             Role::BootVolume(_) | Role::DataVolume(_) => self.volume(role).is_some(),
             Role::Address(node) => self.nodes.get(node).is_some_and(|node| node.floating_ip),
         }
+    }
+
+    pub(crate) fn is_permanent(&self, node: &NodeId) -> bool {
+        self.nodes.get(node).is_some_and(|node| node.is_permanent)
     }
 
     /// The ID of the user's resource for a role.

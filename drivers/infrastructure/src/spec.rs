@@ -1,9 +1,11 @@
 //! The resources that a cluster should have.
 //!
 //! Rules, pool members and the set of nodes follow a changed spec. Everything else is read when its resource is created, so a changed node
-//! needs a new index.
+//! needs a new index, or must be [retired](crate::Ledger::retire).
 
 use std::{collections::BTreeMap, fmt};
+
+use serde::{Deserialize, Serialize};
 
 /// The desired infrastructure of one cluster. It refers to existing resources by ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +25,7 @@ pub struct Spec {
 }
 
 /// The nodes' network.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Network {
     /// A network, subnet and router of the cluster's own.
     Own {
@@ -42,7 +44,7 @@ pub enum Network {
 }
 
 /// The nodes that share a security group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Tier {
     /// They are the members of the load balancer's pool.
     Masters,
@@ -75,7 +77,7 @@ pub enum Source {
 }
 
 /// The load balancer of the cluster's API.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Balancer {
     /// The TCP port of the listener and of the masters.
     pub port: u16,
@@ -92,7 +94,7 @@ pub struct Balancer {
 }
 
 /// Identifies a node. An index is never reused within its group.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct NodeId {
     /// The node group's name.
     pub group: String,
@@ -107,7 +109,7 @@ impl fmt::Display for NodeId {
 }
 
 /// One server with its port and volumes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
     /// The server's name, which becomes its host name.
     pub name: String,
@@ -127,10 +129,12 @@ pub struct Node {
     pub floating_ip: bool,
     /// Whether the flavor is an Ironic node's.
     pub bare_metal: bool,
+    /// Whether its port, floating IP and data volume outlive a failed or retired server, because nothing can replace them.
+    pub is_permanent: bool,
 }
 
 /// A flavor, with the figures that count against the quota.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Flavor {
     /// Its ID.
     pub id: String,
@@ -141,7 +145,7 @@ pub struct Flavor {
 }
 
 /// A Cinder volume of a node.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volume {
     /// Its size in GiB.
     pub size_gb: u64,

@@ -18,7 +18,7 @@ pub struct Collection {
     pub target: Target,
     path: &'static str,
     /// The key of one resource in a body. That of a list has an `s` more.
-    key: &'static str,
+    pub key: &'static str,
 }
 
 #[expect(missing_docs, reason = "OpenStack's names")]

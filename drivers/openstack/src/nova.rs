@@ -11,7 +11,7 @@ use crate::{
     ident::{encoded, segment},
     page,
     removal::Removal,
-    session::{Session, Target, ensure_success},
+    session::{Session, Target, ensure_success, read_at},
 };
 
 /// A server flavor.
@@ -24,6 +24,12 @@ pub struct Flavor {
     /// Root disk size in gigabytes; 0 means the image's size, or no disk.
     #[serde(default)]
     pub disk: u64,
+    /// Its virtual CPUs.
+    #[serde(default)]
+    pub vcpus: u64,
+    /// Its memory in MiB.
+    #[serde(default)]
+    pub ram: u64,
 }
 
 /// A server.
@@ -106,13 +112,33 @@ pub async fn would_queue_deletion(session: &Session, id: &str) -> Result<bool, E
     Ok(status == StatusCode::BAD_REQUEST || status.is_server_error())
 }
 
-/// Whether a flavor has this ID or name. One that is disabled is not listed, but is still found by its ID.
+/// Returns the last lines of a server's console log.
+///
+/// # Errors
+/// Fails if the request to Nova fails.
+pub async fn console_log(session: &Session, id: &str, lines: u32) -> Result<String, Error> {
+    let (path, body) = (format!("/servers/{}/action", encoded(id)), json!({"os-getConsoleOutput": {"length": lines}}));
+    read_at(Target::NOVA.name, &session.call(Target::NOVA, Method::POST, &path, Some(&body)).await?, "output")
+}
+
+/// Returns the flavor with this ID or name. One that is disabled is not listed, but is still found by its ID.
+///
+/// # Errors
+/// Fails if the request to Nova fails.
+pub async fn any_flavor(session: &Session, ident: &str) -> Result<Option<Flavor>, Error> {
+    let Some(id) = segment(ident) else { return Ok(None) };
+    match session.find(Target::NOVA, &format!("/flavors/{id}"), "flavor").await? {
+        None => flavor(session, ident).await,
+        found => Ok(found),
+    }
+}
+
+/// Whether [`any_flavor`] finds one.
 ///
 /// # Errors
 /// Fails if the request to Nova fails.
 pub async fn has_flavor(session: &Session, ident: &str) -> Result<bool, Error> {
-    let Some(id) = segment(ident) else { return Ok(false) };
-    Ok(session.find::<Value>(Target::NOVA, &format!("/flavors/{id}"), "flavor").await?.is_some() || flavor(session, ident).await?.is_some())
+    Ok(any_flavor(session, ident).await?.is_some())
 }
 
 /// Whether the session's user has a key pair of this name: `GET /os-keypairs/{name}`, 200 or 404.

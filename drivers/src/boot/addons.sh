@@ -1,5 +1,5 @@
 
-# Installs the Helm charts of $folder/addons (heat/addons/mod.rs describes its lines) and reports their state in a ConfigMap.
+# Installs the Helm charts of $folder/addons (cloud/addons/mod.rs describes its lines) and reports their state in a ConfigMap.
 # Every master runs this, but only the holder of a Lease acts.
 # shellcheck shell=bash disable=SC2154 # common.sh defines $folder
 

@@ -144,7 +144,7 @@ initialize() {
 # The last master of an upgrade updates kube-proxy and CoreDNS.
 upgrade_kubeadm_addons() {
     local version versions
-    version=$(sed -n 's/^kubernetesVersion: //p' "$folder/init.yaml")
+    version=${VERSION:-$(sed -n 's/^kubernetesVersion: //p' "$folder/init.yaml")}
     versions=$(kube get nodes -l node-role.kubernetes.io/control-plane -o 'jsonpath={range .items[*]}{.status.nodeInfo.kubeletVersion}{"\n"}{end}')
     [ "$(sort -u <<<"$versions" | wc -l)" = 1 ] || return 0
     [[ $(kube -n kube-system get daemonset kube-proxy --ignore-not-found -o 'jsonpath={..image}') =~ :(.*) ]] || return 0

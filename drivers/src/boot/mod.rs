@@ -40,6 +40,8 @@ pub(crate) const KUBERNETES: Scripts = Scripts {
 
 const KUBEADM_NODE: &str = concat!(include_str!("kubeadm.sh"), include_str!("kubeadm-network.sh"));
 
+const JOINED_NODE: &str = include_str!("joined.sh");
+
 const KUBEADM: Scripts = Scripts {
     master: &[KUBEADM_NODE, include_str!("kubeadm-master.sh"), include_str!("kubeadm-maintenance.sh"), include_str!("addons.sh")],
     minion: &[KUBEADM_NODE, include_str!("kubeadm-worker.sh")],
@@ -65,6 +67,27 @@ pub(crate) fn kubeadm_or_host_programs() -> [String; 2] {
         script.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("# ")).collect()
     };
     [script(KUBERNETES.master, KUBEADM.master), script(KUBERNETES.minion, KUBEADM.minion)]
+}
+
+/// The program in the user data of the driver `openstack`. It fetches one of the next two.
+pub(crate) const JOIN_CLIENT: &str = include_str!("join.sh");
+
+pub(crate) const JOINED: Scripts = Scripts {
+    master: &[
+        COMMON,
+        KUBEADM_NODE,
+        include_str!("kubeadm-master.sh"),
+        include_str!("kubeadm-maintenance.sh"),
+        include_str!("addons.sh"),
+        JOINED_NODE,
+        include_str!("joined-master.sh"),
+    ],
+    minion: &[COMMON, KUBEADM_NODE, JOINED_NODE, include_str!("joined-worker.sh")],
+};
+
+/// Returns the lines of a script that write a file of the node. No line of `text` may be `END`.
+pub(crate) fn hold(name: &str, text: &str) -> String {
+    format!("hold {name} <<'END'\n{}\nEND\n", text.trim_end())
 }
 
 /// Returns a script that evaluates `script`. Nova limits user data to 48 KiB, which also has to hold certificates and add-on values.

@@ -42,6 +42,13 @@ fn kubeadm_scripts_leave_room_in_the_user_data() {
 }
 
 #[test]
+fn the_scripts_of_joining_nodes_are_valid() {
+    for script in [JOIN_CLIENT.to_owned(), JOINED.master.concat(), JOINED.minion.concat()] {
+        assert!(runs(Command::new("bash").args(["-n", "-s"]), &script));
+    }
+}
+
+#[test]
 fn a_compressed_script_defines_its_functions_unchanged() {
     let script = compressed("answer() { cat <<'END'\n$1 \"quoted\" \\\nEND\n}\n").unwrap();
     assert!(runs(Command::new("bash").arg("-s"), &(script + r#"[ "$(answer)" = '$1 "quoted" \' ]"#)));

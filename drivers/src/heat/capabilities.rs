@@ -1,27 +1,22 @@
 //! The requests that the Heat driver supports, and the labels and fields that reach its stacks.
 
-use std::net::Ipv4Addr;
-
 use model::{
-    cluster::master::MIN_MASTERS,
-    defaults,
     driver::{Capabilities, Setting, Subject},
     network::{Cidr, ClusterRanges},
     nodegroup::NodeGroup,
 };
 
 use super::{
-    NAME, addons,
+    NAME,
     coe::{self, Coe},
-    kubeadm, labels, node_labels, parameters,
+    labels::placement,
+    parameters,
     server_group::ServerGroup,
 };
-use crate::desired::DesiredCluster;
-
-const KUBERNETES: &str = "kubernetes";
-
-/// The default of the parameter `fixed_network_cidr` in `template/cluster.yaml`.
-const DEFAULT_SUBNET: Cidr = Cidr(Ipv4Addr::new(10, 0, 0, 0), 24);
+use crate::cloud::{
+    capabilities::{self, KUBERNETES, desired},
+    labels,
+};
 
 /// The declaration of the driver `heat`.
 #[derive(Debug)]
@@ -52,118 +47,43 @@ impl Capabilities for HeatCapabilities {
         true
     }
 
-    fn honours(&self, Subject { cluster, template }: Subject<'_>, setting: Setting<'_>) -> bool {
-        let (kubernetes, own_network) = (template.coe == KUBERNETES, cluster.fixed_network.is_none());
-        let enabled = |label| labels::get(&cluster.labels, label).and_then(defaults::boolean) == Some(true);
+    fn honours(&self, subject: Subject<'_>, setting: Setting<'_>) -> bool {
         match setting {
-            Setting::Label("auto_healing_enabled" | "auto_healing_controller" | "master_lb_floating_ip_enabled")
-            | Setting::Group("flavor_id" | "image_id" | "docker_volume_size")
-            | Setting::Label("docker_volume_type" | "availability_zone" | "boot_volume_size" | "boot_volume_type")
-            | Setting::Group("docker_volume_type" | "availability_zone" | "boot_volume_size" | "boot_volume_type")
-            | Setting::Field(
-                "keypair"
-                | "flavor_id"
-                | "master_flavor_id"
-                | "docker_volume_size"
-                | "fixed_network"
-                | "master_lb_enabled"
-                | "server_type"
-                | "external_network_id"
-                | "apiserver_port"
-                | "http_proxy"
-                | "https_proxy"
-                | "no_proxy",
-            ) => true,
-            Setting::Label(
-                "service_cluster_ip_range"
-                | "kube_tag"
-                | "container_infra_prefix"
-                | "admission_control_list"
-                | "kubelet_options"
-                | "kubeapi_options"
-                | "kubecontroller_options"
-                | "kubescheduler_options"
-                | "etcd_volume_size"
-                | "etcd_volume_type"
-                | "server_group_policies",
-            )
-            | Setting::Field("discovery_url" | "network_driver" | "insecure_registry")
-            | Setting::Group("node_labels" | "node_taints" | "server_group_policies") => kubernetes,
-            Setting::Label("octavia_provider" | "octavia_lb_algorithm" | "octavia_lb_healthcheck") => {
-                cluster.master_lb_enabled || (kubernetes && enabled("cloud_provider_enabled"))
-            }
             Setting::Label(name) if labels::ALLOWED_CIDRS.contains(&name) => {
-                Coe::of(&template.coe).and_then(|coe| coe.api(template)).is_ok_and(|api| api.secured)
+                Coe::of(&subject.template.coe).and_then(|coe| coe.api(subject.template)).is_ok_and(|api| api.secured)
             }
-            Setting::Label("fixed_subnet_cidr") | Setting::Field("dns_nameserver") => own_network,
-            Setting::Field("fixed_subnet") => !own_network,
-            // In Kubernetes, the label cinder_csi_enabled installs the volume driver.
-            Setting::Field("volume_driver") => !kubernetes || enabled("cinder_csi_enabled"),
-            Setting::Label(name) => {
-                kubernetes
-                    && (addons::honours(name) || name == kubeadm::pod_range_label(&cluster.labels, template.network_driver.as_deref()))
-            }
-            _ => false,
+            _ => capabilities::honours(subject, setting),
         }
     }
 
-    fn own_subnet(&self, Subject { cluster, .. }: Subject<'_>) -> Option<Cidr> {
-        let subnet = labels::get(&cluster.labels, "fixed_subnet_cidr").map_or(Some(DEFAULT_SUBNET), Cidr::parse);
-        subnet.filter(|_| cluster.fixed_network.is_none())
+    fn own_subnet(&self, subject: Subject<'_>) -> Option<Cidr> {
+        capabilities::own_subnet(subject)
     }
 
-    fn ranges(&self, Subject { cluster, template }: Subject<'_>) -> Option<ClusterRanges> {
-        kubeadm::ranges(&cluster.labels, template.network_driver.as_deref()).ok().filter(|_| template.coe == KUBERNETES)
+    fn ranges(&self, subject: Subject<'_>) -> Option<ClusterRanges> {
+        capabilities::ranges(subject)
     }
 
     fn check_create(&self, subject: Subject<'_>, _master_count: u32) -> Result<(), String> {
-        let Subject { cluster, template } = subject;
         parameters::check(&desired(subject)).map_err(|error| error.to_string())?;
-        // Each of these becomes one line of the boot script's settings.
-        let lines = [
-            ("discovery_url", &cluster.discovery_url),
-            ("http_proxy", &template.http_proxy),
-            ("https_proxy", &template.https_proxy),
-            ("no_proxy", &template.no_proxy),
-        ];
-        if let Some((field, _)) = lines.iter().find(|(_, value)| value.as_ref().is_some_and(|value| value.contains(char::is_control))) {
-            return Err(format!("{field} must not contain line breaks or other control characters"));
-        }
-        Ok(())
+        capabilities::check_script_settings(subject)
     }
 
     fn check_new_group(&self, subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
-        let volume = parameters::volume(&desired(subject), group.docker_volume_size);
-        volume
-            .and_then(|_| labels::placement(&group.labels, ServerGroup::of(group), group.node_count))
-            .map(drop)
-            .map_err(|error| error.to_string())
+        let volume = labels::docker_volume(&desired(subject), group.docker_volume_size);
+        volume.and_then(|_| placement(&group.labels, ServerGroup::of(group), group.node_count)).map(drop).map_err(|error| error.to_string())
     }
 
     fn check_node_labels(&self, subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
         if subject.template.coe != KUBERNETES {
             return Ok(());
         }
-        node_labels::labels(group).and_then(|_| node_labels::taints(group)).map_err(|error| error.to_string())?;
-        let mut observed = std::collections::BTreeSet::new();
-        match group.node_taints.iter().find(|taint| !observed.insert((&taint.key, &taint.effect))) {
-            Some(taint) => Err(format!("node_taints has the key {:?} twice with the effect {}", taint.key, taint.effect)),
-            None => Ok(()),
-        }
+        capabilities::check_node_labels(group)
     }
 
-    fn check_upgrade(&self, Subject { cluster, template }: Subject<'_>, masters: u32) -> Result<(), String> {
-        // Three Kubernetes masters may be able to rejoin each other; the stack tells, before any node is touched.
-        let etcd_survives = template.coe == KUBERNETES
-            && (masters >= MIN_MASTERS || labels::get(&cluster.labels, "etcd_volume_size").is_some_and(|size| size != "0"));
-        if masters > 0 && cluster.docker_volume_size.is_none() && !etcd_survives && Coe::of(&template.coe).is_ok_and(|coe| coe.stateful) {
-            return Err(
-                "cannot upgrade: the cluster was created without docker_volume_size, so rebuilding its masters would erase its state; \
-                        create a new cluster instead"
-                    .to_owned(),
-            );
-        }
-        Ok(())
+    fn check_upgrade(&self, subject: Subject<'_>, masters: u32) -> Result<(), String> {
+        let is_stateful = Coe::of(&subject.template.coe).is_ok_and(|coe| coe.stateful);
+        if is_stateful { capabilities::check_state_survives(subject, masters) } else { Ok(()) }
     }
 
     fn check_master_replacement(&self, subject: Subject<'_>) -> Result<(), String> {
@@ -178,19 +98,10 @@ impl Capabilities for HeatCapabilities {
     }
 
     fn check_credential_rotation(&self, has_trust: bool) -> Result<(), String> {
-        if has_trust {
-            return Ok(());
-        }
-        Err("cannot rotate credentials: a cluster of driver heat needs a new Keystone trust, which requires a caller from the cluster's \
-             project and the setting keystone.trustee_domain_name"
-            .to_owned())
+        capabilities::check_credential_rotation(NAME, has_trust)
     }
 
     fn check_kubeconfig(&self) -> Result<(), String> {
         Ok(())
     }
-}
-
-fn desired(Subject { cluster, template }: Subject<'_>) -> DesiredCluster {
-    DesiredCluster { coe: template.coe.clone(), spec: cluster.clone(), template: template.clone(), ..DesiredCluster::default() }
 }

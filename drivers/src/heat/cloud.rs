@@ -10,7 +10,7 @@ use model::id::ClusterId;
 use openstack::{HttpResponse, HttpTransport, Limits, Session, Target, cinder, nova, octavia};
 use serde_json::Value;
 
-use crate::{caller::CallerTransport, desired::DesiredCluster, error::Error, heat::settings::Settings};
+use crate::{caller::CallerTransport, desired::DesiredCluster, error::Error, heat::Settings};
 
 /// Limits of one request; Heat is slow.
 const LIMITS: Limits = Limits { whole: Duration::from_secs(20), connect: Duration::from_secs(5), bytes: 8 << 20 };

@@ -8,13 +8,8 @@ use std::{
 use model::{nodegroup::NodeGroup, operation::Machine};
 use serde_json::{Map, Value, json};
 
-use super::{
-    kubeadm::{self, KUBE_TAG},
-    protection::GENERATIONS,
-    server_group::ServerGroup,
-    stack::Stack,
-};
-use crate::{desired::DesiredCluster, error::Error, observed::ObservedNode};
+use super::{kubeadm::KUBE_TAG, protection::GENERATIONS, server_group::ServerGroup, stack::Stack};
+use crate::{cloud::kubeadm, desired::DesiredCluster, error::Error, observed::ObservedNode};
 
 /// The parameter with the IDs of the servers to remove.
 pub(super) const REMOVED: &str = "minions_to_remove";

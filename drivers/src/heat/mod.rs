@@ -25,15 +25,12 @@
 //! * Changed node group labels and taints do not reach existing nodes.
 //! * Heat has no compare-and-swap, so there is no fencing.
 
-pub mod addons;
-mod addresses;
 mod capabilities;
 mod cloud;
 mod coe;
 mod kubeadm;
 mod labels;
 mod machines;
-mod node_labels;
 mod obstacles;
 mod parameters;
 mod pending;
@@ -43,19 +40,15 @@ mod protection;
 mod rotation;
 mod server_group;
 mod servers;
-pub mod settings;
 mod stack;
 mod trust;
 mod upgrade;
 mod volumes;
 
-use std::{future::Future, time::Duration};
-
 use async_trait::async_trait;
 use model::{cluster::obstacle::Obstacle, operation::Kind, template::TemplateSpec};
 
 pub use capabilities::HeatCapabilities;
-pub use settings::Settings;
 
 use self::{
     machines::{removal, replacement},
@@ -64,11 +57,14 @@ use self::{
     rotation::Rotation,
     stack::Stack,
 };
+pub use crate::cloud::{addons, settings::Settings};
 use crate::{
+    cloud::addresses,
     components::Components,
     desired::{DesiredCluster, DesiredContainer},
     error::Error,
     limit,
+    limit::with_timeout,
     mark::Mark,
     observed::{ObservedNode, Provisioned, TaggedResource},
     provision::{Pending, Progress, Provisioner},
@@ -104,7 +100,7 @@ impl Provisioner for Heat {
     }
 
     fn check_addresses(&self, provisioned: &Provisioned) -> Result<(), Error> {
-        addresses::check(provisioned, &self.api_cidr)
+        addresses::check("stack", provisioned, &self.api_cidr)
     }
 
     async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
@@ -216,14 +212,6 @@ impl Provisioner for Heat {
 
     async fn remove_volumes(&self, _mark: &Mark, cluster: &DesiredCluster, container: &DesiredContainer) -> Result<Progress<()>, Error> {
         with_timeout(limit::PROVISION, "remove the volumes", self.projects.of(cluster).release(cluster, container)).await
-    }
-}
-
-/// Runs `call` with a timeout. `what` names the action in the error.
-async fn with_timeout<T>(limit: Duration, what: &str, call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    match tokio::time::timeout(limit, call).await {
-        Ok(result) => result,
-        Err(_) => Err(Error::Timeout(format!("the cloud did not {what} within {} s", limit.as_secs()))),
     }
 }
 

@@ -11,15 +11,22 @@ use model::{cluster_secrets::Purpose, defaults, nodegroup::NodeGroup};
 use serde_json::{Map, Value, json};
 
 use crate::{
+    cloud::{
+        kubeadm::Options,
+        labels::{self, BARE_METAL},
+        node_labels,
+    },
     desired::DesiredCluster,
     error::Error,
     heat::{
+        Settings,
         coe::Coe,
-        kubeadm, labels, machines, node_labels,
+        kubeadm,
+        labels::{etcd_volume, load_balancer, placement},
+        machines,
         protection::GENERATIONS,
         rotation::PHASE,
         server_group::{self, ServerGroup},
-        settings::Settings,
         stack::{LAYOUT, NESTED, Stack},
         trust,
     },
@@ -31,8 +38,6 @@ pub(super) const VOLUME: &str = "docker_volume_size";
 pub(super) const VOLUME_ZONES: &str = "volume_zones";
 const KUBERNETES: &str = "kubernetes";
 
-/// The `server_type` of bare metal nodes.
-const BARE_METAL: &str = "bm";
 /// The CIDR that may reach an API with client certificate authentication.
 const ANYWHERE: &str = "0.0.0.0/0";
 /// Nova's limit of 65,535 bytes in base64, less room for the values that Heat adds.
@@ -64,25 +69,16 @@ fn present(desired: &DesiredCluster, server_group: ServerGroup, group: Option<&N
 fn first(desired: &DesiredCluster, server_group: ServerGroup, group: Option<&NodeGroup>) -> Result<Map<String, Value>, Error> {
     let additional = group.filter(|_| matches!(server_group, ServerGroup::Additional(_)));
     let labels = additional.map_or(&desired.spec.labels, |group| &group.labels);
-    let mut first = labels::placement(labels, server_group, group.map_or(1, |group| group.node_count))?;
+    let mut first = placement(labels, server_group, group.map_or(1, |group| group.node_count))?;
     first.insert(server_group.key("image"), server_group.image(desired).into());
     if let Some(group) = additional {
-        first.insert(server_group.key("volume_size"), volume(desired, group.docker_volume_size)?.into());
+        first.insert(server_group.key("volume_size"), labels::docker_volume(desired, group.docker_volume_size)?.into());
         let kind = group.labels.get("docker_volume_type").map(|kind| (server_group.key("volume_type"), kind.clone().into()));
         let flavor =
             group.flavor_id.as_ref().or(desired.spec.flavor_id.as_ref()).map(|flavor| (server_group.key("flavor"), flavor.clone().into()));
         first.extend(kind.into_iter().chain(flavor));
     }
     Ok(first)
-}
-
-/// Returns a node's volume size in GB, by default the cluster's.
-pub(super) fn volume(desired: &DesiredCluster, own: Option<u32>) -> Result<u32, Error> {
-    let size = own.or(desired.spec.docker_volume_size).unwrap_or(0);
-    if desired.template.server_type == BARE_METAL && size > 0 {
-        return Err(Error::Refused("bare metal nodes cannot have volumes; omit docker_volume_size".to_owned()));
-    }
-    Ok(size)
 }
 
 /// Returns the update request that adds, resizes and removes groups to match the cluster.
@@ -137,7 +133,7 @@ fn all(desired: &DesiredCluster, secured: Map<String, Value>) -> Result<Map<Stri
     all.extend([
         ("floating_ip_enabled".to_owned(), spec.floating_ip_enabled.into()),
         ("master_lb_enabled".to_owned(), spec.master_lb_enabled.into()),
-        (VOLUME.to_owned(), volume(desired, None)?.into()),
+        (VOLUME.to_owned(), labels::docker_volume(desired, None)?.into()),
         ("boot_timeout".to_owned(), boot_timeout.into()),
     ]);
     let label = |name: &str| labels::get(&spec.labels, name).map(str::to_owned);
@@ -162,7 +158,7 @@ fn all(desired: &DesiredCluster, secured: Map<String, Value>) -> Result<Map<Stri
         ("no_proxy", template.no_proxy.clone()),
     ];
     all.extend(texts.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text?.into()))));
-    all.extend(labels::load_balancer(&spec.labels)?);
+    all.extend(load_balancer(&spec.labels)?);
     Ok(all)
 }
 
@@ -230,8 +226,8 @@ fn check_user_data(script_bytes: usize, parameters: &Map<String, Value>) -> Resu
 
 /// Returns the parameters that only a Kubernetes stack has.
 fn kubernetes(desired: &DesiredCluster, settings: &Settings, volume_zones: &[String]) -> Result<Map<String, Value>, Error> {
-    let mut all = kubeadm::Options::of(desired)?.parameters(desired, settings, volume_zones)?;
-    all.extend(labels::etcd_volume(&desired.spec.labels, desired.template.server_type == BARE_METAL)?);
+    let mut all = kubeadm::parameters(Options::of(desired)?, desired, settings, volume_zones)?;
+    all.extend(etcd_volume(&desired.spec.labels, desired.template.server_type == BARE_METAL)?);
     let generations: BTreeMap<String, &str> =
         (0..ServerGroup::Masters.size(desired).max(1)).map(|index| (index.to_string(), "0")).collect();
     all.extend([(LAYOUT.to_owned(), json!(NESTED)), (GENERATIONS.to_owned(), json!(generations))]);
@@ -254,7 +250,7 @@ async fn secured(desired: &DesiredCluster, coe: &Coe, settings: &Settings) -> Re
         all.insert("ca_certificate".to_owned(), json!(authority.certificate_pem()));
         all.insert("ca_key".to_owned(), json!(authority.key().pem()));
     }
-    settings.check_node_authorities().map_err(Error::Refused)?;
+    settings.check_node_authorities(super::NAME).map_err(Error::Refused)?;
     if let Some(authorities) = &settings.node_authorities {
         all.insert("openstack_ca".to_owned(), json!(String::from_utf8_lossy(authorities)));
     }
@@ -265,15 +261,15 @@ async fn secured(desired: &DesiredCluster, coe: &Coe, settings: &Settings) -> Re
 pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
     let coe = Coe::of(&desired.coe)?;
     coe.api(&desired.template)?;
-    volume(desired, None)?;
+    labels::docker_volume(desired, None)?;
     let labels = &desired.spec.labels;
     labels::cidr(labels, "fixed_subnet_cidr", 8..=29)?;
-    labels::placement(labels, ServerGroup::Masters, 1)?;
+    placement(labels, ServerGroup::Masters, 1)?;
     labels::allowed_cidrs(labels)?;
-    labels::load_balancer(labels)?;
+    load_balancer(labels)?;
     if desired.coe == KUBERNETES {
-        labels::etcd_volume(labels, desired.template.server_type == BARE_METAL)?;
-        kubeadm::Options::of(desired)?;
+        etcd_volume(labels, desired.template.server_type == BARE_METAL)?;
+        Options::of(desired)?;
     }
     validate(desired, coe)
 }

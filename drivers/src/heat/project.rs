@@ -8,6 +8,7 @@ use openstack::HttpResponse;
 use serde_json::{Map, Value, json};
 
 use super::{
+    Settings,
     cloud::{Cloud, refused},
     machines::{REMOVED, broken, nodes, remove_failed_surplus},
     obstacles,
@@ -15,7 +16,6 @@ use super::{
     protection,
     server_group::ServerGroup,
     servers,
-    settings::Settings,
     stack::{self, Stack},
 };
 use crate::{

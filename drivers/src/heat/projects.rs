@@ -1,36 +1,30 @@
 //! Selects the project of a cluster's stack: the driver's own, or with `tenant_projects` the cluster's.
-//!
-//! The driver's user acts in both, so a cluster outlives its creator's account. Tokens are cached per project.
 
-mod sweep;
+use std::sync::Arc;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
-
-use openstack::{Credentials, Scope, keystone};
+use openstack::{Credentials, keystone};
 use tokio::time::Instant;
 
-use self::sweep::Sweep;
 use super::{
+    Settings,
     cloud::{Cloud, transport_error},
     project::Project,
-    settings::Settings,
 };
-use crate::{desired::DesiredCluster, error::Error, limit, observed::TaggedResource};
-
-/// The session cache is cleared when it reaches this size.
-const MAX_CACHED: usize = 4096;
-/// The time in which one call lists tenant projects. It ends before the call's timeout, so that the progress is kept.
-const SWEEP_TIME: Duration = limit::LOOK.saturating_sub(Duration::from_secs(2));
+use crate::{
+    cloud::{
+        sweep::{SWEEP_TIME, Sweep},
+        tenants::Tenants,
+    },
+    desired::DesiredCluster,
+    error::Error,
+    observed::TaggedResource,
+};
 
 /// The driver's own project, and a cache of tenant projects.
 #[derive(Debug)]
 pub(super) struct Projects {
     own: Arc<Project>,
-    tenants: Mutex<BTreeMap<String, Arc<Project>>>,
+    tenants: Tenants<Project>,
     sweep: Sweep<TaggedResource>,
 }
 
@@ -42,11 +36,11 @@ impl Projects {
             return Err(Error::Refused(message.to_owned()));
         }
         // Not an error: existing clusters must still be served.
-        if let Err(reason) = settings.check_node_authorities() {
+        if let Err(reason) = settings.check_node_authorities(super::NAME) {
             tracing::warn!("{reason}");
         }
         let own = Project { cloud: Cloud::new(&settings)?, settings: Arc::new(settings) };
-        Ok(Self { own: Arc::new(own), tenants: Mutex::default(), sweep: Sweep::default() })
+        Ok(Self { own: Arc::new(own), tenants: Tenants::default(), sweep: Sweep::default() })
     }
 
     /// Returns the project of a cluster's stack.
@@ -68,17 +62,9 @@ impl Projects {
 
     fn for_tenant(&self, id: &str) -> Arc<Project> {
         let Project { cloud, settings } = &*self.own;
-        let (true, Credentials::Password { user, password, .. }) = (settings.tenant_projects, &settings.credentials) else {
-            return Arc::clone(&self.own);
-        };
-        let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
-        if tenants.len() >= MAX_CACHED {
-            tenants.clear();
-        }
-        Arc::clone(tenants.entry(id.to_owned()).or_insert_with(|| {
-            let credentials =
-                Credentials::Password { user: user.clone(), password: password.clone(), scope: Scope::Project(id.to_owned()) };
-            Arc::new(Project { cloud: Cloud { session: cloud.session.with_credentials(credentials) }, settings: Arc::clone(settings) })
-        }))
+        let open =
+            |credentials| Project { cloud: Cloud { session: cloud.session.with_credentials(credentials) }, settings: Arc::clone(settings) };
+        let tenant = settings.tenant_projects.then(|| self.tenants.get(&settings.credentials, id, open)).flatten();
+        tenant.unwrap_or_else(|| Arc::clone(&self.own))
     }
 }

@@ -17,12 +17,11 @@ use openstack::{Credentials, Secret};
 use serde_json::{Map, Value, json};
 
 use super::{
-    coe,
+    Settings, coe,
     machines::{self, REMOVED},
     parameters,
     rotation::Rotation,
     server_group::ServerGroup,
-    settings::Settings,
     stack::{self, Stack},
     upgrade,
 };

@@ -10,13 +10,13 @@ use serde_json::{Map, Value, json};
 
 use super::{
     coe::Coe,
-    kubeadm::{self, KUBE_TAG},
+    kubeadm::KUBE_TAG,
     machines::{self, default_image},
     parameters::{self, VOLUME},
     server_group::ServerGroup,
     stack::Stack,
 };
-use crate::{desired::DesiredCluster, error::Error, observed::Phase};
+use crate::{cloud::kubeadm, desired::DesiredCluster, error::Error, observed::Phase};
 
 /// Fails if rebuilding one of `nodes` would erase the cluster's state: it is a master that has neither a volume nor peers to rejoin.
 fn check_masters(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Result<(), Error> {

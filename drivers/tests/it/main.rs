@@ -13,6 +13,7 @@ mod engine_id;
 mod heat;
 mod kubernetes;
 mod mesos;
+mod native;
 mod secured;
 mod stacks;
 mod swarm;

@@ -10,6 +10,7 @@ use crate::{
     federation::Federation,
     idempotency::{IdempotencyRecord, ProposalRecord},
     keypair::KeyPair,
+    ledger::LedgerRow,
     member::Member,
     node::{Node, removed::RemovedNodes},
     nodegroup::NodeGroup,
@@ -30,6 +31,7 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
     check_table::<Event>(view, &mut rows, violations)?;
     check_table::<Federation>(view, &mut rows, violations)?;
     check_table::<KeyPair>(view, &mut rows, violations)?;
+    check_table::<LedgerRow>(view, &mut rows, violations)?;
     check_table::<Member>(view, &mut rows, violations)?;
     check_table::<Node>(view, &mut rows, violations)?;
     check_table::<NodeGroup>(view, &mut rows, violations)?;
@@ -113,7 +115,7 @@ fn check_table<R: Record>(
 }
 
 fn known_tables(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {
-    const TABLES: [u8; 20] = [
+    const TABLES: [u8; 21] = [
         table::CLUSTER,
         table::CONTAINER,
         table::EVENT,
@@ -121,6 +123,7 @@ fn known_tables(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Re
         table::IDEMPOTENCY,
         table::INDEX,
         table::KEY_PAIR,
+        table::LEDGER,
         table::MEMBER,
         table::META,
         table::NODE,

@@ -1,4 +1,4 @@
-//! Invariants of secrets: their cluster exists, their data key is wrapped, and their CAs are complete.
+//! Invariants of secrets and ledgers: their cluster exists, data keys are wrapped, and CAs are complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,6 +8,7 @@ use crate::{
     cluster_secrets::{ClusterSecrets, Purpose, apply::covers_purposes},
     id::ClusterId,
     keypair::{KeyPair, PER_CLUSTER},
+    ledger::LedgerRow,
     meta::Meta,
     record,
     tables::{Fault, View},
@@ -38,6 +39,9 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
                 violations.push(format!("cluster {} does not have one CA for each purpose of its COE", stored.cluster));
             }
         }
+    }
+    for row in record::all::<LedgerRow>(view)?.iter().filter(|row| !clusters.contains_key(&row.cluster)) {
+        violations.push(format!("deleted cluster {} still has the ledger row {}", row.cluster, row.name));
     }
     let pairs: Vec<KeyPair> = record::all(view)?;
     serials("key pair", meta.key_pairs, pairs.iter().map(|pair| pair.serial), violations);

@@ -6,7 +6,7 @@ use crate::{
     cluster_secrets, container,
     context::Context,
     event::EventDraft,
-    keypair, node, nodegroup,
+    keypair, ledger, node, nodegroup,
     nodegroup::{NodeGroup, queue, sizes},
     operation::{
         Kind, Operation, State,
@@ -144,6 +144,7 @@ fn remove(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation, e
         context.event(EventDraft::key_pair(&pair, "deleted").of(operation).epoch(epoch));
     }
     cluster_secrets::apply::remove(context, cluster.id)?;
+    ledger::remove(context, cluster.id)?;
     node::removed::forget(context, cluster.id)?;
     // Write the event before the ownership row is deleted, so that it names the owner.
     context.event(EventDraft::cluster(cluster, "deleted").of(operation).epoch(epoch));

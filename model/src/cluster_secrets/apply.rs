@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     cluster_secrets::{BATCH, CertificateAuthority, ClusterSecrets, DataKey, Purpose, Secrets, Trust, Trustor, query},
-    command::{DelegatedTrust, SecretsRotate},
+    command::{DelegatedTrust, ProvisionerSecret, SecretsRotate},
     context::{Abort, CommandResult, Context, refuse},
     event::EventDraft,
     id::ClusterId,
@@ -142,6 +142,15 @@ pub(crate) fn activate_trust(context: &mut Context<'_>, cluster: ClusterId) -> R
     if let Some(stored) = query::of(context.tables, cluster)?.filter(|stored| stored.pending_trust.is_some()) {
         put(context, ClusterSecrets { trust: stored.pending_trust.clone(), pending_trust: None, ..stored });
     }
+    Ok(())
+}
+
+/// Stores the provisioner's secret, unless another data key has encrypted it.
+pub(crate) fn store_provisioner_secret(context: &mut Context<'_>, cluster: ClusterId, secret: ProvisionerSecret) -> Result<(), Abort> {
+    let Some(stored) = query::of(context.tables, cluster)?.filter(|stored| stored.data_key == secret.data_key) else {
+        return refuse(Class::Precondition, "data-key-different", Message::DataKeyChanged);
+    };
+    put(context, ClusterSecrets { provisioner: Some(secret.encrypted), ..stored });
     Ok(())
 }
 

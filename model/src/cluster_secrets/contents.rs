@@ -5,7 +5,7 @@
 //! the key pair IDs.
 
 use super::{
-    ClusterSecrets, Encrypted,
+    ClusterSecrets, Encrypted, PROVISIONER,
     apply::is_wrapped,
     query,
     trust::{PASSWORD, TOKEN},
@@ -51,6 +51,7 @@ impl Contents {
             coming,
             trust,
             pending_trust,
+            provisioner,
             cluster: _,
             revision: _,
             data_key: _,
@@ -63,7 +64,8 @@ impl Contents {
         let trustors = self.delegating.iter_mut().filter_map(|operation| operation.trustor.as_mut());
         let trustors = trustors.flat_map(|trustor| [(TOKEN.to_owned(), &mut trustor.token), (PASSWORD.to_owned(), &mut trustor.password)]);
         let pairs = self.pairs.iter_mut().filter_map(|pair| Some((keypair::field(pair.id), pair.spec.private_key.as_mut()?)));
-        authorities.chain(trusts).chain(trustors).chain(pairs)
+        let provisioner = provisioner.iter_mut().map(|secret| (PROVISIONER.to_owned(), secret));
+        authorities.chain(trusts).chain(trustors).chain(pairs).chain(provisioner)
     }
 }
 

@@ -33,6 +33,9 @@ use crate::{id::ClusterId, record::Record, tables::table};
 /// The maximum number of data keys that one entry rewraps.
 pub const BATCH: usize = 100;
 
+/// The field name under which the provisioner's secret is encrypted.
+pub const PROVISIONER: &str = "provisioner";
+
 /// A ciphertext. `Debug` shows only its length.
 #[derive(Clone, PartialEq, Message)]
 #[prost(skip_debug)]
@@ -142,6 +145,9 @@ pub struct ClusterSecrets {
     /// The pending trust of a credential rotation, until the nodes have it.
     #[prost(message, optional, tag = "122")]
     pub pending_trust: Option<Trust>,
+    /// Keys that the provisioner has generated for the nodes, encrypted as the field [`PROVISIONER`].
+    #[prost(message, optional, tag = "220")]
+    pub provisioner: Option<Encrypted>,
 }
 
 impl ClusterSecrets {

@@ -12,6 +12,7 @@ mod container;
 mod event;
 mod federation;
 mod keypair;
+mod ledger;
 mod member;
 mod node;
 mod nodegroup;
@@ -34,6 +35,7 @@ pub use container::{ContainerAct, ContainerCreate, ContainerUpdate};
 pub use event::EventsKeep;
 pub use federation::{FederationChange, FederationSet};
 pub use keypair::{KeyPairCreate, KeyPairDelete};
+pub use ledger::{LedgerWrite, ProvisionerSecret, RowChange};
 pub use member::{MemberDrain, MemberJoin, MemberRemove, MemberStarted, RaiseVersion};
 pub use node::{NodeCreate, NodeDelete, NodeUpdate};
 pub use nodegroup::{NodeGroupCreate, NodeGroupDelete, NodeGroupUpdate};
@@ -67,7 +69,7 @@ pub struct Proposal {
     /// The command.
     #[prost(
         oneof = "Command",
-        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172"
+        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220"
     )]
     pub command: Option<Command>,
 }
@@ -298,4 +300,7 @@ pub enum Command {
     /// See [`CaExpiryWarning`].
     #[prost(message, tag = "172")]
     CaExpiryWarning(CaExpiryWarning),
+    /// Change a cluster's ledger.
+    #[prost(message, tag = "220")]
+    LedgerWrite(LedgerWrite),
 }

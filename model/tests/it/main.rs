@@ -14,6 +14,7 @@ mod golden;
 mod group_changes;
 mod group_stacks;
 mod idempotency;
+mod ledger;
 mod lists;
 mod masters;
 mod member;

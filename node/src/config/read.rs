@@ -3,8 +3,8 @@
 mod api;
 mod attach;
 mod backup;
+mod cloud;
 mod discovery;
-mod heat;
 mod keystone;
 mod lookups;
 mod marathon;
@@ -36,6 +36,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         drivers: drivers::registry::Settings {
             trusts: read.trusts(keystone.as_ref())?,
             local: read.optional("drivers.docker.endpoint", Reader::docker_endpoint)?,
+            openstack: read.optional("drivers.openstack.auth_url", Reader::openstack)?,
             heat: read.optional("drivers.heat.auth_url", Reader::heat)?,
             attach: read.attach("drivers.attach.kubeconfigs")?,
             marathon: read.marathon("drivers.marathon.servers")?,

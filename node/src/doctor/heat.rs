@@ -80,5 +80,5 @@ pub(super) async fn stack_limit(session: &Session, token: &Token, settings: &Set
 /// Checks that the nodes' CA certificates fit into their user data.
 pub(super) fn node_authorities(settings: &Settings) -> Option<Finding> {
     let cure = "set drivers.heat.node_ca_file to a PEM file with only the CAs of the cloud's APIs";
-    settings.check_node_authorities().err().map(|reason| Finding::fail(CHECK, reason, cure))
+    settings.check_node_authorities(CHECK).err().map(|reason| Finding::fail(CHECK, reason, cure))
 }

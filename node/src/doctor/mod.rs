@@ -15,6 +15,7 @@ mod images;
 mod keys;
 mod keystone;
 mod member;
+mod native;
 mod services;
 mod start;
 mod trustees;
@@ -38,8 +39,9 @@ type CheckResult = (Vec<Finding>, Vec<Clock>);
 
 /// Runs all checks that apply to the configuration.
 pub(crate) async fn examine(config: &Config) -> Vec<Finding> {
-    let checks: [LocalBoxFuture<'_, CheckResult>; 7] = [
+    let checks: [LocalBoxFuture<'_, CheckResult>; 8] = [
         Box::pin(bounded("keystone", authentication(config))),
+        Box::pin(bounded("openstack", native_cloud(config))),
         Box::pin(bounded("heat", heat_cloud(config))),
         Box::pin(bounded("trustees", async { (join_all(config.drivers.trusts.iter().map(trustees::check)).await, Vec::new()) })),
         Box::pin(bounded("docker", async { (docker::check(config).await.into_iter().collect(), Vec::new()) })),
@@ -80,6 +82,27 @@ async fn authentication(config: &Config) -> CheckResult {
         services::check(&session, &services, Requirement::Optional { without: "references to its resources are not validated" }).await;
     findings.extend(responses);
     findings.extend(images_of(&session, &services).await);
+    (findings, clocks)
+}
+
+/// Checks the cloud of the `openstack` driver.
+async fn native_cloud(config: &Config) -> CheckResult {
+    let Some(settings) = &config.drivers.openstack else { return CheckResult::default() };
+    let session = match heat::session(&settings.cloud) {
+        Ok(session) => session,
+        Err(error) => {
+            return (vec![Finding::fail("openstack", error, "set drivers.openstack.ca_file to a PEM file of CA certificates")], Vec::new());
+        }
+    };
+    let granted = match keystone::authenticate(&session, "drivers.openstack").await {
+        Ok(granted) => granted,
+        Err(finding) => return (vec![finding], Vec::new()),
+    };
+    let (mut findings, clocks) = services::check(&session, &[Target::NOVA, Target::NEUTRON, Target::GLANCE], Requirement::Required).await;
+    for (service, without) in [(Target::CINDER, "nodes cannot have volumes"), (Target::OCTAVIA, "clusters can have only one master")] {
+        findings.extend(services::check(&session, &[service], Requirement::Optional { without }).await.0);
+    }
+    findings.extend([native::projects(&session, &granted.token.user.name).await, native::join_route(settings).await]);
     (findings, clocks)
 }
 

@@ -180,6 +180,7 @@ mod tests {
         for (distro, named) in [(None, None), (Some("ubuntu"), None), (Some("fedora-coreos"), Some("k8s_fedora_coreos_v1"))] {
             assert_eq!(selected(&["attach", "heat", "local"], ("vm", distro, "kubernetes"), named).unwrap(), "heat");
         }
+        assert_eq!(selected(&["heat", "openstack"], ("vm", None, "kubernetes"), None).unwrap(), "openstack");
         assert_eq!(selected(&["heat", "local"], ("vm", None, "swarm"), None).unwrap(), "local");
         assert_eq!(selected(&["heat"], ("vm", None, "swarm"), None).unwrap(), "heat");
     }

@@ -13,6 +13,7 @@ pub(crate) mod labels;
 pub(crate) mod obstacles;
 pub(crate) mod operations;
 pub(crate) mod privileged;
+pub(crate) mod resources;
 pub(crate) mod trust;
 pub(crate) mod versions;
 

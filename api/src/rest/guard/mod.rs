@@ -39,6 +39,9 @@ const UNKNOWN_TOKEN_RATE: Rate = Rate { per_second: 1, burst: 10 };
 const LOGIN_RATE: Rate = Rate { per_second: 1, burst: 10 };
 const ALL_LOGINS_RATE: Rate = Rate { per_second: 10, burst: 50 };
 
+/// The rate of booting nodes' requests, per source. All nodes of a cluster may share their router's address.
+const JOIN_RATE: Rate = Rate { per_second: 50, burst: 200 };
+
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 
 /// Rate limiter state for sources and projects.
@@ -49,6 +52,7 @@ pub(crate) struct Guard {
     projects: Buckets<String>,
     logins: Buckets<Option<IpAddr>>,
     all_logins: Buckets<()>,
+    joins: Buckets<Option<IpAddr>>,
     trust_forwarded: bool,
 }
 
@@ -60,6 +64,7 @@ impl Guard {
             projects: Buckets::new(settings.project_rate),
             logins: Buckets::new(Some(LOGIN_RATE)),
             all_logins: Buckets::new(Some(ALL_LOGINS_RATE)),
+            joins: Buckets::new(Some(JOIN_RATE)),
             trust_forwarded: settings.trust_forwarded,
         }
     }
@@ -91,6 +96,13 @@ impl Guard {
     pub(crate) fn login(&self, parts: &Parts) -> Result<(), Error> {
         let counted = self.logins.take(&source(parts, self.trust_forwarded)).and_then(|()| self.all_logins.take(&()));
         counted.map_err(|after| Error::too_many(after, "too many login attempts; wait a moment and try again"))
+    }
+
+    /// Counts a booting node's request. Fails with 429.
+    pub(crate) fn join(&self, parts: &Parts) -> Result<(), Error> {
+        self.joins
+            .take(&source(parts, self.trust_forwarded))
+            .map_err(|after| Error::too_many(after, "too many join requests from this address"))
     }
 
     /// Counts a request against its project, or its user if the token has no project. Fails with 429.

@@ -682,6 +682,7 @@ pub(super) const ROWS: &[Row] = &[
         &["admin::admins_see_raft_group_status", "events::audit_records_stream_to_admins_with_stable_ids"],
     ),
     held("J-CONSOLE-01", &[("GET", "/v1/clusters/{cluster}/nodes")], &["console::nodes_are_paged_and_hidden_from_other_projects"]),
+    held("J-LEDGER-01", &[("GET", "/v1/clusters/{cluster}/resources")], &["join::only_a_driver_with_a_ledger_lists_resources"]),
     held("J-CONSOLE-02", &[("GET", "/v1/jeroboam/ownership/summary")], &["console::ownership_summary_counts_clusters_by_owner"]),
     held("J-EVENT-03", &[("GET", "/v1/jeroboam/watch")], &["watching::watch_streams_project_changes_in_order_and_resumes"]),
     held(

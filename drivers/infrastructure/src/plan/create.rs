@@ -31,9 +31,10 @@ impl Planner<'_> {
                 None => vacant.push(role),
             }
         }
-        // The cloud refuses a second subnet with the same range, and a second floating IP on a port.
+        // The cloud refuses a second subnet with the same range, and a second floating IP or server on a port.
+        let shares_port = |role: &Role| matches!(role, Role::Server(node) if spec.is_permanent(node));
         let mut unique = self.entries(&[State::Condemned]);
-        unique.retain(|entry| matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp));
+        unique.retain(|entry| matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp) || shares_port(&entry.role));
         for role in self.within_quota(spec, vacant) {
             if !self.has_room(&role) || self.fate_sharing(&role).iter().any(|role| self.is_backing_off(role)) {
                 self.wait(&role);

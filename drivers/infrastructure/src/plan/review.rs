@@ -18,6 +18,8 @@ const LATE_CALL_MS: u64 = 75_000;
 const TOMBSTONE_MS: u64 = 3_600_000;
 /// A resource that is not ready after this time has failed. Bare-metal servers and large images take tens of minutes.
 const BUILD_TIMEOUT_MS: u64 = 3_600_000;
+/// Further entries wait for the next pass, so that a commit fits into one log entry.
+const MAX_CHANGES: usize = 1000;
 
 impl Planner<'_> {
     /// Looks for the resources whose IDs are unknown.
@@ -60,6 +62,7 @@ impl Planner<'_> {
             let Some(entry) = self.ledger.entry(serial).filter(|entry| entry.state.is_live()).cloned() else { continue };
             match entry.state {
                 State::Borrowed if !self.wants(&entry.role) => self.change(Change::Forget(serial))?,
+                _ if self.changes.len() >= MAX_CHANGES => self.wait(&entry.role),
                 _ if !self.wants(&entry.role) => self.change(Change::Condemn(serial))?,
                 State::Created => self.review_new(&entry)?,
                 _ => self.review_ready(&entry, in_use.contains(&serial))?,
@@ -127,17 +130,11 @@ impl Planner<'_> {
         }
     }
 
-    /// Records a spent attempt. A server takes its node's other resources with it: when Nova cleans up a failed or late server, it unbinds
-    /// that server's port and volumes, even if another server has them by then.
+    /// Records a spent attempt.
     fn fail(&mut self, role: &Role, reason: String, definite: bool) -> Result<(), InvalidChange> {
         if let Role::Server(node) = role {
-            for part in Role::of_node(node) {
-                match self.ledger.live(&part).map(|entry| (entry.serial, entry.state)) {
-                    Some((serial, State::Intended)) => self.change(Change::Abandon(serial))?,
-                    Some((serial, _)) => self.change(Change::Condemn(serial))?,
-                    None => {}
-                }
-            }
+            let is_permanent = self.spec.is_some_and(|spec| spec.is_permanent(node));
+            self.ledger.retire(node, is_permanent).into_iter().try_for_each(|change| self.change(change))?;
         }
         self.change(Change::Fail { role: role.clone(), reason, definite })
     }

@@ -30,6 +30,7 @@ pub(crate) fn add_node<'a>(spec: &'a mut Spec, group: &str, index: u64) -> &'a m
         data_volume: None,
         floating_ip: true,
         bare_metal: false,
+        is_permanent: false,
     })
 }
 

@@ -1,6 +1,6 @@
 //! Lists something in every tenant project, over as many calls as that takes.
 //!
-//! Only an administrator can list the stacks of all projects at once. The driver needs a login and several requests for each, so
+//! Only an administrator can list the resources of all projects at once. The driver needs a login and several requests for each, so
 //! hundreds of projects fit neither into one call's timeout nor into a fair share of Keystone.
 
 use std::{
@@ -13,8 +13,10 @@ use std::{
 use futures::{StreamExt as _, stream};
 use tokio::time::{Instant, timeout_at};
 
-use crate::error::Error;
+use crate::{error::Error, limit};
 
+/// The time in which one call lists projects. It ends before the call's timeout, so that the progress is kept.
+pub(crate) const SWEEP_TIME: Duration = limit::LOOK.saturating_sub(Duration::from_secs(2));
 /// Projects that are listed concurrently.
 const CONCURRENCY: usize = 8;
 /// The most projects that one call lists.
@@ -26,7 +28,7 @@ type Lists<T> = BTreeMap<String, (Instant, Vec<T>)>;
 
 /// The lists of an unfinished sweep, by project ID.
 #[derive(Debug)]
-pub(super) struct Sweep<T>(Mutex<Lists<T>>);
+pub(crate) struct Sweep<T>(Mutex<Lists<T>>);
 
 impl<T> Default for Sweep<T> {
     fn default() -> Self {
@@ -37,7 +39,7 @@ impl<T> Default for Sweep<T> {
 impl<T> Sweep<T> {
     /// Lists further projects until `deadline`. Returns everything once all are listed, and [`Error::Busy`] before; a partial list would
     /// pass for a complete one. The call after a complete sweep starts a new one.
-    pub(super) async fn advance<F>(&self, projects: Vec<String>, deadline: Instant, list: impl Fn(&str) -> F) -> Result<Vec<T>, Error>
+    pub(crate) async fn advance<F>(&self, projects: Vec<String>, deadline: Instant, list: impl Fn(&str) -> F) -> Result<Vec<T>, Error>
     where
         F: Future<Output = Result<Vec<T>, Error>>,
     {

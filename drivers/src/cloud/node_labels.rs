@@ -12,7 +12,7 @@ const GROUP: &str = "magnum.openstack.org/nodegroup";
 const ROLE: &str = "magnum.openstack.org/role";
 
 /// Formats a group's node labels for the kubelet.
-pub(super) fn labels(group: &NodeGroup) -> Result<String, Error> {
+pub(crate) fn labels(group: &NodeGroup) -> Result<String, Error> {
     // A name or role that is not a valid label value gets no label.
     let magnums = [(GROUP, &group.name), (ROLE, &group.role)].into_iter().filter(|(_, text)| is_valid_name(text));
     let own = group.node_labels.iter().map(|(key, text)| (key.as_str(), text));
@@ -21,7 +21,7 @@ pub(super) fn labels(group: &NodeGroup) -> Result<String, Error> {
 }
 
 /// Formats a group's taints for the kubelet.
-pub(super) fn taints(group: &NodeGroup) -> Result<String, Error> {
+pub(crate) fn taints(group: &NodeGroup) -> Result<String, Error> {
     let taint = |taint: &Taint| {
         let value = taint.value.as_deref().unwrap_or_default();
         is_valid(&taint.key, value).then(|| format!("{}={value}:{}", taint.key, taint.effect)).ok_or_else(|| refused("taint", &taint.key))

@@ -1,4 +1,4 @@
-//! The configuration of the Heat driver.
+//! The configuration of a driver that creates servers in an OpenStack cloud.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ pub const MAX_NODE_CA_BYTES: usize = 12_000;
 pub struct Settings {
     /// Keystone's address with its version, such as `https://cloud.example:5000/v3`.
     pub auth_url: String,
-    /// The region of the Heat endpoint; `None` uses the first in the catalog.
+    /// The region of the endpoints; `None` uses the first in the catalog.
     pub region: Option<String>,
     /// The catalog interface at which the members call the cloud's services.
     pub interface: Interface,
     /// The driver's credentials.
     pub credentials: Credentials,
-    /// Creates each stack in its cluster's project, where the driver's user needs a role, instead of in the credentials' project.
+    /// Creates each cluster in its own project, where the driver's user needs a role, instead of in the credentials' project.
     pub tenant_projects: bool,
     /// The nodes of a new cluster that get its trust.
     pub trust_nodes: Recipients,
@@ -29,7 +29,7 @@ pub struct Settings {
     pub authorities: Option<Vec<u8>>,
     /// CA certificates that nodes trust besides their image's, as PEM. They travel in user data.
     pub node_authorities: Option<Vec<u8>>,
-    /// The poll interval while a stack action is in progress.
+    /// The poll interval while a change is in progress.
     pub poll: Duration,
     /// The members' network, such as `10.1.0.0/24`, from which cluster APIs are reachable.
     pub api_cidr: String,
@@ -41,12 +41,12 @@ impl Settings {
     /// Checks that the nodes' CA certificates fit into their user data.
     ///
     /// # Errors
-    /// A message that names the configuration key.
-    pub fn check_node_authorities(&self) -> Result<(), String> {
+    /// A message that names the configuration key of `driver`.
+    pub fn check_node_authorities(&self, driver: &str) -> Result<(), String> {
         match self.node_authorities.as_ref().map(Vec::len) {
             Some(size) if size > MAX_NODE_CA_BYTES => Err(format!(
-                "the CA certificates for nodes (drivers.heat.node_ca_file, by default drivers.heat.ca_file) have {size} bytes, but a node's \
-                 user data has room for {MAX_NODE_CA_BYTES}, so no cluster can be created"
+                "the CA certificates for nodes (drivers.{driver}.node_ca_file, by default drivers.{driver}.ca_file) have {size} bytes, but a \
+                 node's user data has room for {MAX_NODE_CA_BYTES}, so no cluster can be created"
             )),
             _ => Ok(()),
         }
@@ -56,7 +56,7 @@ impl Settings {
 #[cfg(test)]
 impl Settings {
     /// Returns settings for tests, of a cloud that does not exist.
-    pub(super) fn example() -> Self {
+    pub(crate) fn example() -> Self {
         Self {
             auth_url: "https://internal.example/v3".to_owned(),
             region: None,

@@ -1,6 +1,6 @@
 //! Kubernetes add-ons: Helm charts from a [`Catalog`], selected by the cluster's labels.
 //!
-//! The driver only plans. The plan's manifest goes into the masters' user data, and `boot/addons.sh` installs it. Its lines are:
+//! The driver only plans. The plan's manifest goes to the masters, and `boot/addons.sh` installs it. Its lines are:
 //!
 //! ```text
 //! helm MACHINE URL SHA256
@@ -16,6 +16,7 @@ mod values;
 use std::collections::BTreeMap;
 
 use model::cluster::skew::KubeVersion;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use self::catalog::Catalog;
@@ -32,27 +33,27 @@ const MAX_MANIFEST_BYTES: usize = 8000;
 const KEYSTONE_AUTH_PORT: u32 = 8443;
 
 /// The add-ons of one cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Plan {
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Plan {
     /// The input of `boot/addons.sh`; empty without add-ons.
-    pub(super) manifest: String,
+    pub(crate) manifest: String,
     /// Whether kubelets must wait for the cloud controller.
-    pub(super) external_cloud_provider: bool,
+    pub(crate) external_cloud_provider: bool,
     /// Whether the API servers must call the Keystone webhook.
-    pub(super) keystone_auth: bool,
+    pub(crate) keystone_auth: bool,
     /// Whether a chart provides the pod network.
-    pub(super) own_network: bool,
+    pub(crate) own_network: bool,
 }
 
 /// Returns whether a label selects or configures a built-in add-on.
-pub(super) fn honours(label: &str) -> bool {
+pub(crate) fn honours(label: &str) -> bool {
     // The API copies max_node_count to the default worker group, where the autoscaler finds it.
     matches!(label, "max_node_count" | "octavia_lb_healthcheck")
         || DEFAULT.addons.values().flat_map(Addon::labels).any(|known| known == label)
 }
 
 /// Validates the labels of the built-in add-ons. The API calls this without knowing the catalog of the cluster's future owner.
-pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
+pub(crate) fn check(desired: &DesiredCluster) -> Result<(), Error> {
     for (_, addon) in DEFAULT.selected(desired)? {
         for label in addon.label_values.keys() {
             labels::value(desired, label)?;
@@ -76,7 +77,7 @@ pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
 
 impl Catalog {
     /// Plans the add-ons of a new cluster. Fails if a label is invalid, or asks for something that this installation cannot provide.
-    pub(super) fn plan(
+    pub(crate) fn plan(
         &self,
         desired: &DesiredCluster,
         settings: &Settings,
@@ -123,8 +124,9 @@ impl Catalog {
         if manifest.len() > MAX_MANIFEST_BYTES {
             return Err(Error::Refused(format!(
                 "the add-ons' settings take {} bytes of the masters' user data, and the limit is {MAX_MANIFEST_BYTES}; turn an add-on off, \
-                 or shorten its labels or its values in drivers.heat.addon_catalog",
-                manifest.len()
+                 or shorten its labels or its values in drivers.{}.addon_catalog",
+                manifest.len(),
+                desired.driver
             )));
         }
         let has = |label| selected.iter().any(|(_, addon)| addon.label.as_deref() == Some(label));
@@ -137,7 +139,7 @@ impl Catalog {
     }
 
     /// Returns whether an add-on of a new cluster will call the cloud with the cluster's trust.
-    pub(super) fn calls_cloud(&self, desired: &DesiredCluster, settings: &Settings) -> Result<bool, Error> {
+    pub(crate) fn calls_cloud(&self, desired: &DesiredCluster, settings: &Settings) -> Result<bool, Error> {
         let works = |addon: &Addon| addon.network_driver.is_some() || missing_cloud_access(desired, settings).is_none();
         Ok(self.selected(desired)?.iter().any(|(_, addon)| addon.cloud_config && works(addon)))
     }
@@ -163,7 +165,7 @@ fn check_complete(desired: &DesiredCluster, selected: &[(&str, &Addon)]) -> Resu
             None => addon.label == wanted.label,
         };
         if !selected.iter().any(|(_, addon)| provides(addon)) {
-            return Err(Error::Refused(format!("drivers.heat.addon_catalog has no add-on for {}", wanted.trigger())));
+            return Err(Error::Refused(format!("drivers.{}.addon_catalog has no add-on for {}", desired.driver, wanted.trigger())));
         }
     }
     Ok(())

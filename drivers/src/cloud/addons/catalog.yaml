@@ -1,4 +1,4 @@
-# The built-in add-on catalog. docs/guide/add-ons.md describes the keys; drivers.heat.addon_catalog overrides them.
+# The built-in add-on catalog. docs/guide/add-ons.md describes the keys; the setting addon_catalog overrides them.
 # The versions suit Kubernetes 1.34.
 
 # For images without helm. The checksums are those of Helm's release notes.

@@ -1,0 +1,77 @@
+//! `POST /v1/join`: a booting node redeems its one-time token for its boot script, or reports the result of its boot.
+//!
+//! Anyone may call this route, so a token is first looked up in the local state. One that is not there costs no write, no quorum and no
+//! call to another member. The cluster's owner handles the others. A node repeats its request after any failure.
+
+use axum::body::Body;
+use http::header;
+use model::{
+    id::ClusterId,
+    ledger::{self, TOKEN_PREFIX},
+    ownership,
+    peer::{
+        join::{JoinOutcome, JoinRequest, JoinResponse},
+        method,
+    },
+};
+use prost::Message as _;
+
+use crate::{
+    error::Error,
+    rest::{
+        call::Call,
+        reply::{Either, MediaType, NoContent, Raw, Reply},
+    },
+};
+
+pub(crate) const PATH: &str = "/v1/join";
+
+/// The most characters of a node's reason for a failure.
+const MAX_REASON: usize = 500;
+
+pub(crate) enum Shell {}
+
+impl MediaType for Shell {
+    const NAME: &'static str = "text/x-shellscript";
+}
+
+/// One message for all causes reveals no cluster.
+fn denied() -> Error {
+    Error::unauthenticated("The join token is not valid.")
+}
+
+fn read(call: &Call<'_>) -> Result<JoinRequest, Error> {
+    let mut fields = call.fields()?;
+    let (token, claim) = (fields.required("token"), fields.required("claim"));
+    let request = JoinRequest {
+        claim: ledger::digest(&claim),
+        kubeadm_version: fields.text_within("kubeadm_version", 0, 64).or(String::new()),
+        systemd_cgroups: fields.boolean("systemd_cgroups").or(false),
+        succeeded: fields.boolean("succeeded").some(),
+        reason: fields.text_within("reason", 0, MAX_REASON).or(String::new()).replace(char::is_control, " "),
+        ..JoinRequest::default()
+    };
+    fields.finish()?;
+    let (cluster, secret) = token.split_once('.').ok_or_else(denied)?;
+    Ok(JoinRequest { cluster: ClusterId::new(cluster.parse().map_err(|_| denied())?), token: ledger::digest(secret), ..request })
+}
+
+/// Returns the script, or 204 if the report is recorded or the script is not ready.
+pub(crate) async fn join(call: &Call<'_>) -> Result<Either<Reply<Raw<Shell>>, NoContent>, Error> {
+    let request = read(call)?;
+    let owner = {
+        let view = call.read_local().await?.view;
+        ledger::row(&*view, request.cluster, &format!("{TOKEN_PREFIX}{}", request.token))?.ok_or_else(denied)?;
+        ownership::query::of(&*view, request.cluster)?
+            .and_then(|row| row.owner())
+            .ok_or_else(|| Error::busy("the cluster has no owner now"))?
+    };
+    let response = call.app.handle.call(owner, method::JOIN, request.encode_to_vec().into(), call.deadline).await;
+    let response = JoinResponse::decode(response.map_err(|error| Error::busy(error.to_string()))?).map_err(Error::internal)?;
+    match response.outcome() {
+        JoinOutcome::Denied => Err(denied()),
+        JoinOutcome::Unfit => Err(Error::invalid(response.text)),
+        JoinOutcome::Noted => Ok(Either::Right(NoContent::nothing())),
+        JoinOutcome::Script => Ok(Either::Left(Reply::raw(Body::from(response.text)).with(header::CACHE_CONTROL, "no-store"))),
+    }
+}

@@ -1,0 +1,45 @@
+//! The route of booting nodes, and the list of a cluster's resources. The driver's tests cover the use of a valid token.
+
+use serde_json::json;
+
+use crate::observed::OwnedCluster;
+
+#[tokio::test]
+async fn an_invalid_token_writes_nothing_and_is_rate_limited() {
+    let cluster = OwnedCluster::create("heat", "kubernetes", json!({})).await;
+    let (server, id) = (&cluster.server, cluster.path.rsplit('/').next().unwrap());
+    let join = async |body: serde_json::Value| server.post("/v1/join", &body.to_string()).anonymous().send().await;
+    let index = server.get(&cluster.path).send().await.index();
+    for token in ["x".to_owned(), ".".to_owned(), format!("{id}."), format!("{id}.guess"), format!("{}.guess", uuid::Uuid::nil())] {
+        let answer = join(json!({"token": token, "claim": "c"})).await.is(401);
+        assert!(answer.text.contains("join token"), "{}", answer.text);
+    }
+    for body in [
+        json!([]),
+        json!({"token": "t"}),
+        json!({"token": "t", "claim": "c", "other": 1}),
+        json!({"token": "t", "claim": "c", "succeeded": []}),
+    ] {
+        join(body).await.is(400);
+    }
+    assert_eq!(server.get(&cluster.path).send().await.index(), index);
+    tokio::time::pause();
+    let mut admitted = 0;
+    while join(json!({"token": "x", "claim": "c"})).await.status == 401 {
+        admitted += 1;
+        assert!(admitted <= 200, "there is no limit");
+    }
+    join(json!({"token": "x", "claim": "c"})).await.is(429);
+}
+
+#[tokio::test]
+async fn only_a_driver_with_a_ledger_lists_resources() {
+    let cluster = OwnedCluster::create("openstack", "kubernetes", json!({})).await;
+    let path = format!("{}/resources", cluster.path);
+    assert_eq!(cluster.server.get(&path).send().await.is(200).json(), json!({"resources": [], "nodes": [], "problems": []}));
+    cluster.server.get(&path).anonymous().send().await.is(401);
+    cluster.server.get(&path).as_("other").send().await.is(404);
+    let cluster = OwnedCluster::create("heat", "kubernetes", json!({})).await;
+    let answer = cluster.server.get(&format!("{}/resources", cluster.path)).send().await.is(400);
+    assert!(answer.text.contains("driver heat does not record"), "{}", answer.text);
+}

@@ -1,0 +1,63 @@
+#!/bin/bash
+# The program in a node's user data. Without arguments, it redeems the node's token for the boot script, and runs that.
+# With SUCCESS or FAILURE and a reason, it reports the result of the boot.
+
+folder=/etc/jeroboam
+# A token expires after this many seconds at the latest.
+patience=86400
+
+chmod 700 "$folder"
+[ -s "$folder/join.claim" ] || od -An -N32 -tx1 /dev/urandom | tr -d ' \n' >"$folder/join.claim"
+cat /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt "$folder/cloud.crt" >"$folder/join.crt" 2>/dev/null
+
+# send JSON-FIELDS: prints the response's status, and leaves its body in join.response. The members may be behind the user's proxy.
+send() {
+    local proxy status
+    for proxy in '' "$(<"$folder/join.proxy")"; do
+        status=$(printf '{"token": "%s", "claim": "%s", %s}' "$(<"$folder/join.token")" "$(<"$folder/join.claim")" "$1" |
+            curl -sS -m 30 --connect-timeout 10 -x "$proxy" --cacert "$folder/join.crt" -H 'Content-Type: application/json' -d @- \
+                -o "$folder/join.response" -w '%{http_code}' "$(<"$folder/join.url")" 2>"$folder/join.error") && echo "$status" && return
+    done
+    echo 000
+}
+
+# The owner reads the console log of a node that it has not heard from.
+complain() {
+    local cause="status $1"
+    [ "$1" != 000 ] || cause=$(head -n 1 "$folder/join.error")
+    echo "jeroboam: $(<"$folder/join.url"): $cause" | tee /dev/console
+    sleep 5
+}
+
+fetch() {
+    local version systemd=false status
+    version=$(kubeadm version -o short | tr -cd '[:alnum:].+-')
+    [[ $(containerd config dump) != *"SystemdCgroup = true"* ]] || systemd=true
+    while [ "$SECONDS" -lt "$patience" ]; do
+        status=$(send "\"kubeadm_version\": \"$version\", \"systemd_cgroups\": $systemd")
+        case $status in
+        200) mv "$folder/join.response" "$folder/setup" && exec bash "$folder/setup" ;;
+        204) sleep 1 ;;
+        400) cat "$folder/join.response" && break ;;
+        *) complain "$status" ;;
+        esac
+    done
+    return 1
+}
+
+# report SUCCESS|FAILURE REASON
+report() {
+    local succeeded=false reason status refusals=0
+    [ "$1" != SUCCESS ] || succeeded=true
+    reason=$(printf '%s' "$2" | LC_ALL=C tr -c '[:alnum:] .,:;/()_=-' ' ' | cut -c -400)
+    while [ "$SECONDS" -lt "$patience" ]; do
+        status=$(send "\"succeeded\": $succeeded, \"reason\": \"$reason\"")
+        [ "$status" != 204 ] || return 0
+        # A recorded success ends the token, and its response may have been lost.
+        [ "$status" != 401 ] || [ $((++refusals)) -lt 6 ] || break
+        complain "$status"
+    done
+    return 1
+}
+
+if [ $# = 0 ]; then fetch; else report "$@"; fi

@@ -1,0 +1,58 @@
+
+# A master of the driver `openstack`. The owner lets one master boot at a time, and sets $START: `init` for the first, `join` for the others
+# and their successors, and `restore` for the successor of an only master, whose etcd data is on its volume.
+# shellcheck shell=bash disable=SC2154,SC2153 # common.sh and the node's settings define these variables
+
+# A service: a new trust arrives in a Secret. systemd restarts it when the watch ends.
+follow() {
+    local trust
+    [ -s /etc/openstack/cloud.conf ] || entrust "$TRUST"
+    kubectl -n kube-system get secrets --field-selector metadata.name=jeroboam-trust --watch -o 'jsonpath={.data.trust}{"\n"}' |
+        while read -r trust; do entrust "$(base64 -d <<<"$trust")"; done
+}
+
+join_masters() {
+    local peer address
+    await 1800 "the API server of another master" find_peer
+    # The certificates have this master's addresses, which the cluster's shared configuration lacks.
+    run_kubeadm init phase certs all --config "$folder/init.yaml"
+    for address in $PREDECESSORS "$ADDRESS"; do ADDRESS=$address remove_etcd_member "$peer"; done
+    # The other masters have a quorum, so the data of an earlier try is not needed.
+    find /var/lib/etcd -mindepth 1 -delete
+    kube --server "https://$peer:$API_PORT" delete node "$(name)" --ignore-not-found
+    # kubeadm starts the version in the cluster's configuration, which an upgrade changes here.
+    write_kubeconfig "$folder/discovery.conf" "$peer:$API_PORT" "$(credentials)"
+    run_kubeadm init phase upload-config kubeadm --config "$folder/shared.yaml" --kubeconfig "$folder/discovery.conf"
+    run_kubeadm join --config "$folder/join.yaml"
+}
+
+start_control_plane() {
+    keep /var/lib/etcd
+    mkdir -p /var/lib/etcd
+    clean_up
+    [ -z "$KEYSTONE_AUTH" ] || write_keystone_auth_config
+    if [ "$START" = join ]; then
+        join_masters
+        return
+    fi
+    # Starting an existing cluster empty would hide the loss.
+    [ "$START" = init ] || [ -d /var/lib/etcd/member ] || fail "the only master has lost its etcd data"
+    run_kubeadm init --config "$folder/init.yaml" --skip-token-print
+    replace_stale_node
+}
+
+boot() {
+    begin_boot
+    install_keys
+    if [ ! -e "$folder/joined" ]; then
+        start_containerd
+        start_control_plane
+        touch "$folder/joined"
+    fi
+    await 300 "the API server" api_is_ready "$ADDRESS"
+    [ "$POD_NETWORK" != built-in ] || allow_listing_nodes
+    daemon renewal renew_expiring_certificates
+    [ ! -s "$folder/addons" ] || daemon addons keep_addons
+    finish_boot
+    upgrade_kubeadm_addons
+}

@@ -1,0 +1,18 @@
+
+# The parts of a node of the driver `openstack` that masters and workers share. The owner has rendered kubeadm's configuration, and nothing
+# comes from the server's metadata. A function here replaces the one of the same name that serves Heat's nodes.
+# shellcheck shell=bash disable=SC2154,SC2153 # common.sh and the node's settings define these variables
+
+signal() { bash "$folder/join" "$@"; }
+
+begin_boot() {
+    check_image
+    prepare_host
+    # kubeadm's configuration names this directory, in which an image may have patches.
+    mkdir -p /etc/kubernetes/patches
+}
+
+finish_boot() {
+    [ "$POD_NETWORK" != built-in ] || daemon network sync_pod_routes
+    await 900 "the node's kubelet or pod network" is_ready
+}

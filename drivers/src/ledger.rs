@@ -1,0 +1,59 @@
+//! The access of a provisioner to its cluster's [ledger](model::ledger), which the conductor provides.
+
+use std::{fmt, sync::Arc};
+
+use async_trait::async_trait;
+use model::{command::RowChange, id::ClusterId, ledger::LedgerRow};
+use secrets::Secret;
+
+use crate::{error::Error, trust::Trust};
+
+/// Reads and writes the replicated state.
+#[async_trait]
+pub trait LedgerStore: Send + Sync {
+    /// Returns the log time in milliseconds. It never goes back, and is the same for every owner.
+    fn now_ms(&self) -> u64;
+
+    /// Returns the Unix time in milliseconds.
+    fn wall_ms(&self) -> u64;
+
+    /// Returns the rows whose names start with `prefix`. They include the writes of all earlier owners.
+    async fn rows(&self, cluster: ClusterId, prefix: &str) -> Result<Vec<LedgerRow>, Error>;
+
+    /// Changes rows and, if given, replaces the provisioner's secret. Returns the rows' new revision. After an error, the changes may
+    /// have been made or not.
+    async fn write(&self, cluster: ClusterId, epoch: u64, changes: Vec<RowChange>, secret: Option<Secret>) -> Result<u64, Error>;
+
+    /// Decrypts the provisioner's secret.
+    async fn secret(&self, cluster: ClusterId) -> Result<Secret, Error>;
+
+    /// Decrypts the cluster's newest trust, if it has one.
+    async fn trust(&self, cluster: ClusterId) -> Result<Option<Trust>, Error>;
+}
+
+/// A [`LedgerStore`], or none. It is no part of a cluster's state, so all handles are equal.
+#[derive(Clone, Default)]
+pub struct LedgerHandle(Option<Arc<dyn LedgerStore>>);
+
+impl LedgerHandle {
+    /// Wraps a store.
+    pub fn new(store: Arc<dyn LedgerStore>) -> Self {
+        Self(Some(store))
+    }
+
+    pub(crate) fn store(&self) -> Result<&dyn LedgerStore, Error> {
+        self.0.as_deref().ok_or_else(|| Error::Refused("the cluster has no ledger, because its template disables TLS".to_owned()))
+    }
+}
+
+impl PartialEq for LedgerHandle {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl fmt::Debug for LedgerHandle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("LedgerHandle(..)")
+    }
+}

@@ -1,0 +1,123 @@
+//! Records the result of a pass in the slots, and decides from them whether an operation is done. Pure.
+
+use std::time::Duration;
+
+use infrastructure::{Problem, Report, Role, Stage, State as EntryState, spec::NodeId};
+
+use super::state::{Boot, Slot, State};
+
+/// A removed node whose deletion began this long before an operation does not hold that operation up.
+const STUCK_AFTER_MS: u64 = 600_000;
+/// The time that a node has to boot once its server runs. Its script gives up earlier, so only a node that has died needs it.
+const MAX_BOOT_MS: u64 = 2 * 3_600_000;
+const MAX_PROBLEMS: usize = 20;
+const MAX_NAMED: usize = 3;
+
+/// The state of the current operation.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// Holds a description for users.
+    Working(String),
+    Failed(String),
+    Done,
+}
+
+/// Joins the first few items, and counts the rest.
+fn summary(items: impl Iterator<Item = String>, separator: &str) -> String {
+    let items = Vec::from_iter(items);
+    let (named, rest) = items.split_at(items.len().min(MAX_NAMED));
+    if rest.is_empty() { named.join(separator) } else { format!("{}{separator}and {} more", named.join(separator), rest.len()) }
+}
+
+impl State {
+    pub(super) fn record(&mut self, report: &Report, now_ms: u64) {
+        let pending: Vec<_> = report.pending.iter().filter(|role| !self.is_stuck(role)).collect();
+        let head = &mut self.head;
+        head.settled_ms = pending.is_empty().then_some(now_ms);
+        head.pending = summary(pending.iter().map(ToString::to_string), ", ");
+        head.problems = report.problems.iter().take(MAX_PROBLEMS).map(ToString::to_string).collect();
+        keep_known(&mut head.balancer, &report.balancer);
+        for (slot, node) in self.slots.iter_mut().filter_map(|(id, slot)| Some((slot, report.nodes.get(id)?))) {
+            keep_known(&mut slot.addresses, &node.addresses);
+            slot.stage = node.stage;
+            if node.stage == Stage::Running {
+                slot.running_ms.get_or_insert(now_ms);
+            }
+        }
+        if pending.is_empty() {
+            self.fail_blocked_nodes(&report.problems);
+        }
+    }
+
+    fn is_stuck(&self, role: &Role) -> bool {
+        let is_old = |changed_ms: u64| changed_ms.saturating_add(STUCK_AFTER_MS) < self.head.operation_ms;
+        self.config.is_some()
+            && role.node().is_some_and(|node| !self.slots.contains_key(node))
+            && self.ledger.entries().any(|entry| entry.role == *role && entry.state == EntryState::Condemned && is_old(entry.changed_ms))
+    }
+
+    /// After a settled pass, a node that still lacks a resource will not get it.
+    fn fail_blocked_nodes(&mut self, problems: &[Problem]) {
+        let has_endpoint = self.endpoint().is_some();
+        for slot in self.slots.values_mut().filter(|slot| slot.boot == Boot::Waiting) {
+            if !has_endpoint || slot.stage != Stage::Running || (slot.machine.node.floating_ip && slot.addresses.floating.is_none()) {
+                slot.boot = Boot::Failed(cause(&slot.id, problems));
+            }
+        }
+    }
+
+    /// Returns the nodes that are overdue, each with whether it has redeemed its token.
+    pub(super) fn overdue(&self, boot_timeout: Duration, now_ms: u64) -> Vec<(NodeId, bool)> {
+        let claimed: std::collections::BTreeSet<_> =
+            self.tokens.values().filter(|token| token.claim.is_some()).map(|token| &token.node).collect();
+        let timeout_ms = u64::try_from(boot_timeout.as_millis()).unwrap_or(u64::MAX);
+        let overdue = |slot: &Slot| {
+            let is_claimed = claimed.contains(&slot.id);
+            let limit_ms = timeout_ms.saturating_add(if is_claimed { MAX_BOOT_MS } else { 0 });
+            (slot.boot == Boot::Waiting && now_ms.saturating_sub(slot.running_ms?) >= limit_ms).then(|| (slot.id.clone(), is_claimed))
+        };
+        self.slots.values().filter_map(overdue).collect()
+    }
+
+    /// A failed node ends the operation only after the others have finished, unless it is the first master.
+    pub(super) fn verdict(&self) -> Verdict {
+        let own = || self.slots.values().filter(|slot| slot.operation == self.head.operation);
+        if self.head.settled_ms.is_none() {
+            let problems = summary(self.head.problems.iter().cloned(), "; ");
+            let problems = if problems.is_empty() { problems } else { format!("; {problems}") };
+            return Verdict::Working(format!("waiting for the cloud: {}{problems}", self.head.pending));
+        }
+        let is_hopeless = !self.head.initialized && self.masters().next().is_some_and(Slot::has_failed);
+        let waiting = summary(own().filter(|slot| slot.boot == Boot::Waiting).map(Slot::name), ", ");
+        if !waiting.is_empty() && !is_hopeless {
+            return Verdict::Working(format!("waiting for nodes to boot: {waiting}"));
+        }
+        let mut causes: Vec<(&String, Vec<String>)> = Vec::new();
+        for slot in own() {
+            let Boot::Failed(reason) = &slot.boot else { continue };
+            match causes.iter_mut().find(|(known, _)| *known == reason) {
+                Some((_, names)) => names.push(slot.name()),
+                None => causes.push((reason, vec![slot.name()])),
+            }
+        }
+        let failures = causes.into_iter().map(|(reason, names)| format!("{}: {reason}", summary(names.into_iter(), ", ")));
+        Some(summary(failures, "; ")).filter(|failures| !failures.is_empty()).map_or(Verdict::Done, Verdict::Failed)
+    }
+}
+
+/// A pass that could not read an address reports none.
+fn keep_known(known: &mut infrastructure::Addresses, seen: &infrastructure::Addresses) {
+    known.fixed = seen.fixed.clone().or(known.fixed.take());
+    known.floating = seen.floating.clone().or(known.floating.take());
+}
+
+/// Returns the problem that is closest to a node: its own, its group's, the cluster's, or a master's.
+fn cause(node: &NodeId, problems: &[Problem]) -> String {
+    let distance = |problem: &&Problem| match (problem.role.as_ref().and_then(Role::node), &problem.group) {
+        (Some(other), _) if other == node => 0,
+        (None, Some(group)) if *group == node.group => 1,
+        (None, None) => 2,
+        _ => 3,
+    };
+    problems.iter().min_by_key(distance).map_or_else(|| "its resources could not be created".to_owned(), ToString::to_string)
+}

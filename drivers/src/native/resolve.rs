@@ -1,0 +1,185 @@
+//! Turns a cluster's fields and labels into the definitions that the ledger stores, with IDs instead of names.
+
+use infrastructure::spec::{Balancer, Flavor, Network, Node, Tier, Volume};
+use model::{
+    driver::Subject,
+    nodegroup::{DEFAULT_MASTER, NodeGroup},
+};
+use openstack::{Collection, Session, cinder, glance, neutron, nova};
+
+use super::{
+    NAME, Settings,
+    state::{Config, Machine},
+};
+use crate::{
+    cloud::{
+        capabilities,
+        kubeadm::{self, Options},
+        labels::{self, BARE_METAL, LoadBalancer, Placement},
+    },
+    desired::DesiredCluster,
+    error::Error,
+};
+
+/// The defaults of Magnum's templates.
+const DEFAULT_API_PORT: u16 = 6443;
+const DEFAULT_FLAVOR: &str = "m1.small";
+const DEFAULT_NAMESERVER: &str = "8.8.8.8";
+const DEFAULT_EXTERNAL_NETWORK: &str = "public";
+
+/// Classifies the error of a read. A timeout leaves nothing in doubt.
+pub(super) fn failed(subject: &str) -> impl Fn(openstack::Error) -> Error + '_ {
+    move |error| match Error::from_openstack(&format!("failed to read {subject}"), &error) {
+        Error::Timeout(reason) => Error::Broken(reason),
+        error => error,
+    }
+}
+
+/// Returns a list; an empty one if the cloud lacks the service, or the driver's user may not use it.
+pub(super) fn optional<T>(list: Result<Vec<T>, openstack::Error>) -> Result<Vec<T>, openstack::Error> {
+    match list {
+        Err(openstack::Error::NoEndpoint { .. } | openstack::Error::Refused { status: 403 | 404, .. }) => Ok(Vec::new()),
+        list => list,
+    }
+}
+
+fn only(kind: &str, ident: &str, ids: impl IntoIterator<Item = String>) -> Result<String, Error> {
+    match Vec::from_iter(ids).as_slice() {
+        [id] => Ok(id.clone()),
+        [] => Err(Error::Refused(format!("the {kind} {ident:?} does not exist"))),
+        _ => Err(Error::Refused(format!("more than one {kind} matches {ident:?}; name one by its ID"))),
+    }
+}
+
+pub(super) fn api_port(desired: &DesiredCluster) -> Result<u16, Error> {
+    let port = desired.template.apiserver_port.map_or(Ok(DEFAULT_API_PORT), u16::try_from);
+    port.map_err(|_| Error::Refused("apiserver_port must be at most 65535".to_owned()))
+}
+
+pub(super) async fn config(session: &Session, settings: &Settings, desired: &DesiredCluster) -> Result<Config, Error> {
+    let (spec, template, cloud) = (&desired.spec, &desired.template, &settings.cloud);
+    cloud.check_node_authorities(NAME).map_err(Error::Refused)?;
+    let external = template.external_network_id.as_deref().unwrap_or(DEFAULT_EXTERNAL_NETWORK);
+    let (networks, zones, network, public_key) = tokio::join!(
+        neutron::external_networks(session, external),
+        cinder::zones(session),
+        network(session, desired),
+        public_key(session, desired)
+    );
+    let external_network =
+        only("external network", external, networks.map_err(failed("the external network"))?.into_iter().map(|found| found.id))?;
+    let (volume_zones, options) = (optional(zones).map_err(failed("Cinder's zones"))?, Options::of(desired)?);
+    let addons = cloud.addons.plan(desired, cloud, &options.pods, &volume_zones)?;
+    let (api_port, chosen, mut api_sources) = (api_port(desired)?, LoadBalancer::of(&spec.labels)?, labels::allowed_cidrs(&spec.labels)?);
+    if !api_sources.is_empty() {
+        api_sources.push(cloud.api_cidr.clone());
+    }
+    let balancer = spec.master_lb_enabled.then(|| Balancer {
+        port: api_port,
+        floating_ip: chosen.floating_ip.unwrap_or(spec.floating_ip_enabled),
+        provider: chosen.provider.map(str::to_owned),
+        algorithm: chosen.algorithm.unwrap_or("ROUND_ROBIN").to_owned(),
+        monitor: chosen.monitor.unwrap_or(true),
+        allowed_cidrs: api_sources.clone(),
+    });
+    Ok(Config {
+        external_network,
+        network: network?,
+        api_port,
+        api_sources,
+        balancer,
+        public_key: public_key?,
+        volume_zones,
+        region: cloud.region.clone().unwrap_or_default(),
+        proxies: [&template.http_proxy, &template.https_proxy, &template.no_proxy].map(|value| value.clone().unwrap_or_default()),
+        options: options.with_addons(&addons),
+        addons,
+        needs_trust: cloud.addons.calls_cloud(desired, cloud)?,
+    })
+}
+
+async fn network(session: &Session, desired: &DesiredCluster) -> Result<Network, Error> {
+    if let Some(cidr) = capabilities::own_subnet(Subject { cluster: &desired.spec, template: &desired.template }) {
+        let nameservers = desired.template.dns_nameserver.as_deref().unwrap_or(DEFAULT_NAMESERVER).split(',').map(str::trim);
+        return Ok(Network::Own {
+            cidr: cidr.to_string(),
+            nameservers: nameservers.filter(|server| !server.is_empty()).map(str::to_owned).collect(),
+        });
+    }
+    let (ident, wanted) = (desired.spec.fixed_network.as_deref().unwrap_or_default(), desired.spec.fixed_subnet.as_deref());
+    let network =
+        only("network", ident, neutron::networks(session, ident).await.map_err(failed("the network"))?.into_iter().map(|found| found.id))?;
+    let mut subnets = Collection::SUBNETS.list(session, &[("network_id", &network)]).await.map_err(failed("the network's subnets"))?;
+    subnets.retain(|subnet| {
+        subnet["network_id"] == network
+            && subnet["ip_version"] != 6
+            && wanted.is_none_or(|wanted| subnet["id"] == wanted || subnet["name"] == wanted)
+    });
+    match subnets.as_slice() {
+        [subnet] => Ok(Network::Existing { network, subnet: subnet["id"].as_str().unwrap_or_default().to_owned() }),
+        _ => {
+            Err(Error::Refused(format!("{} IPv4 subnets of the network {ident:?} match; set fixed_subnet to the ID of one", subnets.len())))
+        }
+    }
+}
+
+/// Key pairs belong to a user, so reading the creator's needs the trust.
+async fn public_key(session: &Session, desired: &DesiredCluster) -> Result<Option<String>, Error> {
+    let Some(name) = &desired.spec.keypair else { return Ok(None) };
+    let as_user = desired.trust.as_ref().map(|trust| session.with_credentials(trust.credentials()));
+    let key = nova::public_key(as_user.as_ref().unwrap_or(session), name).await.map_err(failed("the key pair"))?;
+    let hint = if as_user.is_some() { "" } else { "; reading a user's key pair needs the setting keystone.trustee_domain_name" };
+    key.map(Some).ok_or_else(|| Error::Refused(format!("the key pair {name:?} was not found{hint}")))
+}
+
+/// Returns the image of a group's new nodes, outside an upgrade.
+pub(super) fn image_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -> &'a str {
+    group.image_id.as_deref().unwrap_or(&desired.template.image_id)
+}
+
+pub(super) async fn image_id(session: &Session, ident: &str) -> Result<String, Error> {
+    only("image", ident, glance::images(session, ident).await.map_err(failed("the image"))?.into_iter().map(|image| image.id))
+}
+
+/// Defines a group's new nodes. The default groups use the cluster's flavors, labels and volume size.
+pub(super) async fn machine(
+    session: &Session,
+    config: &Config,
+    desired: &DesiredCluster,
+    group: &NodeGroup,
+    image: &str,
+) -> Result<Machine, Error> {
+    let (spec, own, is_master) = (&desired.spec, Some(group).filter(|group| !group.is_default), group.name == DEFAULT_MASTER);
+    let (labels, bare_metal) = (own.map_or(&spec.labels, |group| &group.labels), desired.template.server_type == BARE_METAL);
+    let placement = Placement::of(labels, is_master && group.node_count > 1)?;
+    let flavor =
+        if is_master { spec.master_flavor_id.as_ref() } else { own.and_then(|group| group.flavor_id.as_ref()).or(spec.flavor_id.as_ref()) };
+    let ident = flavor.map_or(DEFAULT_FLAVOR, String::as_str);
+    let (flavor, image_id) = tokio::join!(nova::any_flavor(session, ident), image_id(session, image));
+    let missing = || Error::Refused(format!("the flavor {ident:?} of the node group {} does not exist", group.name));
+    let flavor = flavor.map_err(failed("the flavor"))?.ok_or_else(missing)?;
+
+    let zone = placement.zone.map(str::to_owned);
+    let volume = |(size, kind): (u32, Option<&str>)| Volume {
+        size_gb: size.into(),
+        volume_type: kind.map(str::to_owned),
+        zone: zone.clone().filter(|zone| config.volume_zones.contains(zone)),
+    };
+    let docker_volume =
+        (labels::docker_volume(desired, own.and_then(|group| group.docker_volume_size))?, labels::get(labels, "docker_volume_type"));
+    let data_volume = labels::etcd_volume(&spec.labels, bare_metal)?.filter(|_| is_master).unwrap_or(docker_volume);
+    let node = Node {
+        name: String::new(),
+        tier: if is_master { Tier::Masters } else { Tier::Workers },
+        image: image_id?,
+        flavor: Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram },
+        boot_volume: placement.boot_volume_size.map(|size| volume((size, placement.boot_volume_type))),
+        data_volume: Some(data_volume).filter(|(size, _)| *size > 0).map(volume),
+        zone,
+        floating_ip: spec.floating_ip_enabled,
+        bare_metal,
+        is_permanent: false,
+    };
+    let (policy, kube_tag) = (placement.policy.map(str::to_owned), if is_master { kubeadm::version(&spec.labels)? } else { String::new() });
+    Ok(Machine { group: group.name.clone(), node, image: image.to_owned(), policy, kube_tag })
+}

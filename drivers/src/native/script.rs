@@ -1,0 +1,104 @@
+//! Renders the boot script that a node gets for its token: the shared functions, its settings, and its files and keys.
+
+use certificates::{Client, PrivateKey};
+use model::cluster_secrets::Purpose;
+use secrets::Secret;
+
+use super::{
+    join::LIFETIME,
+    kubeadm::Configuration,
+    state::{self, Slot, State},
+    trust,
+};
+use crate::{
+    boot::{self, hold},
+    desired::DesiredCluster,
+    error::Error,
+};
+
+/// The files of the keys that all masters share. The two CAs are not those whose certificates tenants can request: one of the front
+/// proxy's can impersonate every user.
+const KEYS: [&str; 3] = ["etcd.key", "front-proxy.key", "accounts.key"];
+
+/// Generates the provisioner's secret: a JSON object with the keys of [`KEYS`].
+pub(super) fn generate_keys() -> Result<Secret, Error> {
+    let keys = KEYS.iter().map(|name| Ok((*name, PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?)));
+    let keys: Vec<_> = keys.collect::<Result<_, Error>>()?;
+    state::encode(&keys.iter().map(|(name, key)| (name, key.pem())).collect::<std::collections::BTreeMap<_, _>>()).map(Secret::new)
+}
+
+pub(super) async fn render(
+    desired: &DesiredCluster,
+    state: &State,
+    slot: &Slot,
+    version: &str,
+    systemd_cgroups: bool,
+) -> Result<String, Error> {
+    let (store, config, cluster) = (desired.ledger.store()?, state.require_config()?, desired.id.to_string());
+    let endpoint = state.endpoint().cloned().unwrap_or_default();
+    let kubeadm = Configuration {
+        cluster: &cluster,
+        config,
+        slot,
+        group: desired.groups.iter().find(|group| group.name == slot.machine.group),
+        endpoint: endpoint.fixed.as_deref().unwrap_or_default(),
+        public_endpoint: endpoint.floating.as_deref(),
+        version,
+        systemd_cgroups,
+    };
+    let authority = desired.authorities.open(Purpose::Cluster).await?;
+    let mut files = vec![hold("ca.crt", authority.certificate_pem()), hold("join.yaml", &kubeadm.join()?)];
+    if slot.is_master() {
+        let keys: std::collections::BTreeMap<String, String> = serde_json::from_slice(store.secret(desired.id).await?.bytes())
+            .map_err(|_| Error::Refused("the keys of the cluster's masters cannot be read".to_owned()))?;
+        files.extend(keys.iter().map(|(name, key)| hold(name, key)));
+        files.extend([hold("ca.key", authority.key().pem()), hold("addons", &config.addons.manifest)]);
+        files.extend([hold("init.yaml", &kubeadm.init(false)?), hold("shared.yaml", &kubeadm.init(true)?)]);
+    } else {
+        let (name, organization) = (format!("system:node:{}", slot.name()), "system:nodes".to_owned());
+        let issued = authority.issue_client(&Client { name, organization, now_ms: store.wall_ms(), valid: LIFETIME });
+        let issued = issued.map_err(|error| Error::Refused(error.to_string()))?;
+        files.extend([hold("node.crt", &issued.certificate_pem), hold("node.key", issued.key.pem())]);
+    }
+    let trust = if slot.is_master() && config.needs_trust { store.trust(desired.id).await? } else { None };
+    let own = [
+        ("CLUSTER", cluster.clone()),
+        ("VERSION", version.to_owned()),
+        ("TRUST", trust.as_ref().map_or_else(|| "{}".to_owned(), trust::encode)),
+    ];
+    let settings = own.into_iter().chain(config.options.script_settings(&config.addons, &config.region)).chain(settings(state, slot)?);
+    let line = |(name, value): (&str, String)| match value.contains(char::is_control) {
+        true => Err(Error::Refused(format!("the node's setting {name} contains a control character"))),
+        false => Ok(format!("{name}={value}\n")),
+    };
+    let functions = if slot.is_master() { boot::JOINED.master } else { boot::JOINED.minion }.concat();
+    Ok(format!("{functions}take <<'END'\n{}END\n{}up \"$@\"\n", settings.map(line).collect::<Result<String, _>>()?, files.concat()))
+}
+
+fn settings(state: &State, slot: &Slot) -> Result<Vec<(&'static str, String)>, Error> {
+    let config = state.require_config()?;
+    let masters: Vec<_> = state.masters().filter_map(|master| master.addresses.fixed.clone()).collect();
+    // Neutron may have given a predecessor's address to another master.
+    let predecessors: Vec<_> = slot.predecessors.iter().filter(|address| !masters.contains(address)).cloned().collect();
+    let start = match (state.head.initialized, state.is_permanent(slot)) {
+        (false, _) => "init",
+        (true, true) => "restore",
+        (true, false) => "join",
+    };
+    let [http_proxy, https_proxy, no_proxy] = config.proxies.clone();
+    Ok(vec![
+        ("PREFIX", slot.id.group.clone()),
+        ("NUMBER", slot.id.index.to_string()),
+        ("ADDRESS", slot.addresses.fixed.clone().unwrap_or_default()),
+        ("VOLUME", slot.volume.clone().unwrap_or_default()),
+        ("START", start.to_owned()),
+        ("PREDECESSORS", predecessors.join(" ")),
+        ("MASTERS", masters.join(" ")),
+        ("BALANCER", state.head.balancer.fixed.clone().unwrap_or_default()),
+        ("API_PORT", config.api_port.to_string()),
+        ("PODS", config.options.pods.clone()),
+        ("PROXY", http_proxy),
+        ("PROXY_TLS", https_proxy),
+        ("PROXY_NOT", no_proxy),
+    ])
+}

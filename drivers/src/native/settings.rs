@@ -1,0 +1,20 @@
+//! The configuration of the driver `openstack`.
+
+use std::{num::NonZeroU32, time::Duration};
+
+use crate::cloud;
+
+/// The cloud, and the way from its servers to the members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// The settings that `heat` has too. Clusters are always in their tenants' projects.
+    pub cloud: cloud::settings::Settings,
+    /// The `https` URL of the route at which nodes redeem their tokens.
+    pub join_url: String,
+    /// The time from a server's start until its node must have redeemed its token.
+    pub boot_timeout: Duration,
+    /// The most requests that this member starts per second and service.
+    pub requests_per_second: NonZeroU32,
+    /// The most requests that this member has in flight per service.
+    pub concurrent_requests: NonZeroU32,
+}

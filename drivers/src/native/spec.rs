@@ -1,0 +1,46 @@
+//! Derives the cloud resources that a cluster should have from its records.
+
+use infrastructure::{
+    Spec,
+    spec::{Node, Rule, Source, Tier},
+};
+
+use super::state::{Config, Slot, State};
+
+const ANYWHERE: &str = "0.0.0.0/0";
+const NODE_PORTS: (u16, u16) = (30_000, 32_767);
+/// The masters' ports that workers use: the kubelet, VXLAN, Cilium's health checks and Hubble, and Calico's Typha and VXLAN.
+const FROM_WORKERS: [(&str, u16); 6] = [("tcp", 10_250), ("udp", 8472), ("tcp", 4240), ("tcp", 4244), ("tcp", 5473), ("udp", 4789)];
+
+pub(super) fn of(state: &State, config: &Config) -> Spec {
+    let node = |slot: &Slot| (slot.id.clone(), Node { is_permanent: state.is_permanent(slot), ..slot.machine.node.clone() });
+    Spec {
+        external_network: config.external_network.clone(),
+        network: config.network.clone(),
+        rules: rules(config),
+        balancer: config.balancer.clone(),
+        server_groups: state.slots.values().filter_map(|slot| Some((slot.id.group.clone(), slot.machine.policy.clone()?))).collect(),
+        nodes: state.slots.values().map(node).collect(),
+    }
+}
+
+/// Workers never reach etcd.
+fn rules(config: &Config) -> Vec<Rule> {
+    let rule = |tier, protocol, ports, source| Rule { tier, protocol, ports, source };
+    let (anywhere, mut rules) = (|| Source::Cidr(ANYWHERE.to_owned()), Vec::new());
+    for tier in [Tier::Masters, Tier::Workers] {
+        rules.extend([rule(tier, "icmp", None, anywhere()), rule(tier, "tcp", Some((22, 22)), anywhere())]);
+        for protocol in ["tcp", "udp"] {
+            rules.extend([rule(tier, protocol, Some(NODE_PORTS), anywhere()), rule(tier, protocol, None, Source::Tier(Tier::Masters))]);
+        }
+    }
+    for protocol in ["tcp", "udp"] {
+        let sources = [Source::Tier(Tier::Workers), Source::Cidr(config.options.pods.clone())];
+        rules.extend(sources.map(|source| rule(Tier::Workers, protocol, None, source)));
+    }
+    rules.extend(FROM_WORKERS.map(|(protocol, port)| rule(Tier::Masters, protocol, Some((port, port)), Source::Tier(Tier::Workers))));
+    let listed = config.api_sources.iter().cloned().map(Source::Cidr);
+    let sources = listed.chain([if config.api_sources.is_empty() { anywhere() } else { Source::Subnet }]);
+    rules.extend(sources.map(|source| rule(Tier::Masters, "tcp", Some((config.api_port, config.api_port)), source)));
+    rules
+}

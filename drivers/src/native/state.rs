@@ -1,0 +1,255 @@
+//! The records of a cluster, and their encoding as rows of its ledger.
+//!
+//! Rows are JSON, and are a stored format: a field is never renamed, and a new one has a default.
+
+use std::collections::BTreeMap;
+
+use infrastructure::{
+    Addresses, Entry, Failure, Ledger, Role, Stage,
+    spec::{Balancer, Network, Node, NodeId, Tier},
+};
+use model::ledger::{LedgerRow, TOKEN_PREFIX};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use crate::{
+    cloud::{addons::Plan, kubeadm::Options},
+    error::Error,
+};
+
+pub(super) const HEAD: &str = "head";
+pub(super) const CONFIG: &str = "config";
+const SLOT: &str = "node/";
+const ENTRY: &str = "resource/";
+const FAILURE: &str = "failure/";
+
+/// The [`NodeId::group`] of the masters.
+pub(super) const MASTERS: &str = "master";
+
+/// The state of the cluster as a whole. Each of the owner's passes writes this row, so its revision orders their writes.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Head {
+    pub next_serial: u64,
+    /// The next node index of each group that has ever had a node.
+    pub next_index: BTreeMap<String, u64>,
+    /// The operation that has made the last change, and the time of its first one.
+    pub operation: String,
+    pub operation_ms: u64,
+    /// Whether a master has ever booted. From then on, no master starts an empty cluster.
+    pub initialized: bool,
+    pub balancer: Addresses,
+    /// The time of the last pass, if it left nothing to do in the cloud and no node has changed since.
+    pub settled_ms: Option<u64>,
+    /// The resources that the last pass waited for, as a phrase.
+    pub pending: String,
+    /// The first problems of the last pass.
+    pub problems: Vec<String>,
+}
+
+/// The settings that are fixed when the cluster is created.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Config {
+    pub external_network: String,
+    pub network: Network,
+    pub api_port: u16,
+    /// The ranges beside the nodes' subnet that may reach the API; empty if all may.
+    pub api_sources: Vec<String>,
+    pub balancer: Option<Balancer>,
+    pub public_key: Option<String>,
+    pub volume_zones: Vec<String>,
+    pub region: String,
+    /// `http_proxy`, `https_proxy` and `no_proxy`.
+    pub proxies: [String; 3],
+    pub options: Options,
+    pub addons: Plan,
+    /// Whether an add-on calls the cloud, so that the masters get the trust.
+    pub needs_trust: bool,
+}
+
+/// The result of a node's boot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Boot {
+    #[default]
+    Waiting,
+    Up,
+    Failed(String),
+}
+
+/// The definition of a node.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Machine {
+    /// The name of its node group.
+    pub group: String,
+    pub node: Node,
+    /// The image as its group or template names it.
+    pub image: String,
+    /// The affinity policy of its group.
+    pub policy: Option<String>,
+    /// A master's Kubernetes version; empty for the image's.
+    pub kube_tag: String,
+}
+
+/// One intended node. A worker's slot is replaced by another; a master keeps its slot and gets a new server.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Slot {
+    pub id: NodeId,
+    pub machine: Machine,
+    /// The last operation that has waited for the node.
+    pub operation: String,
+    pub boot: Boot,
+    pub stage: Stage,
+    /// The time at which its server was first seen running.
+    pub running_ms: Option<u64>,
+    /// The IDs of its server, port and data volume. They repeat the resources' rows, so that a booting node costs few reads.
+    pub server: Option<String>,
+    pub port: Option<String>,
+    pub volume: Option<String>,
+    pub addresses: Addresses,
+    /// The addresses of a master's earlier servers, which may still be members of etcd.
+    pub predecessors: Vec<String>,
+}
+
+impl Slot {
+    pub(super) fn is_master(&self) -> bool {
+        self.machine.node.tier == Tier::Masters
+    }
+
+    /// The host name. Names sort numerically up to a million.
+    pub(super) fn name(&self) -> String {
+        format!("{}-{:06}", self.id.group, self.id.index)
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        matches!(self.boot, Boot::Failed(_))
+    }
+
+    /// The floating IP, or else the fixed one.
+    pub(super) fn address(&self) -> Option<String> {
+        self.addresses.floating.clone().or_else(|| self.addresses.fixed.clone())
+    }
+}
+
+/// The state of one server's join token. The owner's passes only create and delete it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Token {
+    pub node: NodeId,
+    /// The serial of the server's entry. The token is deleted when that entry is no longer live.
+    pub serial: u64,
+    pub issued_ms: u64,
+    /// The digest of the secret of the node that has redeemed it.
+    pub claim: Option<String>,
+    pub boot: Boot,
+    pub writes: u32,
+}
+
+/// All records of a cluster.
+#[derive(Clone, Debug, Default)]
+pub(super) struct State {
+    pub head: Head,
+    pub config: Option<Config>,
+    pub slots: BTreeMap<NodeId, Slot>,
+    /// By the digest of the token.
+    pub tokens: BTreeMap<String, Token>,
+    pub ledger: Ledger,
+}
+
+/// Returns the name of a node's row; with an empty index, the prefix of its group's rows.
+pub(super) fn slot_row(group: &str, index: impl std::fmt::Display) -> String {
+    format!("{SLOT}{group}/{index}")
+}
+
+pub(super) fn decode<T: DeserializeOwned>(row: &LedgerRow) -> Result<T, Error> {
+    serde_json::from_slice(&row.value).map_err(|error| Error::Refused(format!("cannot read the ledger's row {}: {error}", row.name)))
+}
+
+pub(super) fn encode(record: &impl Serialize) -> Result<Vec<u8>, Error> {
+    serde_json::to_vec(record).map_err(|error| Error::Refused(format!("cannot encode a row of the ledger: {error}")))
+}
+
+impl State {
+    /// Decodes rows, which need not be all of the cluster's.
+    pub(super) fn decode(rows: &[LedgerRow]) -> Result<Self, Error> {
+        let (mut state, mut entries, mut failures) = (Self::default(), Vec::<Entry>::new(), BTreeMap::new());
+        for row in rows {
+            let (kind, rest) = row.name.split_at(row.name.find('/').map_or(row.name.len(), |slash| slash + 1));
+            match kind {
+                HEAD => state.head = decode(row)?,
+                CONFIG => state.config = Some(decode(row)?),
+                SLOT => state.slots.extend([decode(row).map(|slot: Slot| (slot.id.clone(), slot))?]),
+                TOKEN_PREFIX => state.tokens.extend([(rest.to_owned(), decode(row)?)]),
+                ENTRY => entries.push(decode(row)?),
+                FAILURE => failures.extend([decode::<(Role, Failure)>(row)?]),
+                _ => return Err(Error::Refused(format!("the ledger's row {} is from a later release; upgrade this member", row.name))),
+            }
+        }
+        state.ledger = Ledger::restore(entries, failures, state.head.next_serial);
+        Ok(state)
+    }
+
+    /// Returns the values of all rows by name.
+    pub(super) fn encode(&self) -> Result<BTreeMap<String, Vec<u8>>, Error> {
+        let head = (HEAD.to_owned(), encode(&Head { next_serial: self.ledger.next_serial(), ..self.head.clone() }));
+        let config = self.config.iter().map(|config| (CONFIG.to_owned(), encode(config)));
+        let slots = self.slots.iter().map(|(id, slot)| (slot_row(&id.group, id.index), encode(slot)));
+        let tokens = self.tokens.iter().map(|(digest, token)| (format!("{TOKEN_PREFIX}{digest}"), encode(token)));
+        let entries = self.ledger.entries().map(|entry| (format!("{ENTRY}{}", entry.serial), encode(entry)));
+        let failures = self.ledger.failures().iter().map(|failure| (format!("{FAILURE}{}", failure.0), encode(&failure)));
+        let rows = [head].into_iter().chain(config).chain(slots).chain(tokens).chain(entries).chain(failures);
+        rows.map(|(name, value)| Ok((name, value?))).collect()
+    }
+
+    /// Brings the slots up to date with the resources and the nodes' reports, and drops the tokens that have served.
+    pub(super) fn synchronize(&mut self) {
+        let Self { head, slots, tokens, ledger, .. } = self;
+        for slot in slots.values_mut() {
+            let id = |role: fn(NodeId) -> Role| ledger.live(&role(slot.id.clone())).and_then(|entry| entry.id.clone());
+            let (server, port, volume) = (id(Role::Server), id(Role::Port), id(Role::DataVolume));
+            if server != slot.server {
+                (slot.boot, slot.stage, slot.running_ms) = (Boot::Waiting, Stage::Preparing, None);
+            }
+            if port != slot.port {
+                let former = std::mem::take(&mut slot.addresses).fixed.filter(|_| slot.is_master());
+                slot.predecessors.extend(former.filter(|address| !slot.predecessors.contains(address)));
+            }
+            (slot.server, slot.port, slot.volume) = (server, port, volume);
+        }
+        tokens.retain(|_, token| {
+            let is_live = ledger.live(&Role::Server(token.node.clone())).is_some_and(|entry| entry.serial == token.serial);
+            let Some(slot) = slots.get_mut(&token.node).filter(|_| is_live) else { return false };
+            if token.boot != Boot::Waiting {
+                slot.boot = token.boot.clone();
+            }
+            if slot.boot == Boot::Up {
+                slot.predecessors.clear();
+                head.initialized |= slot.is_master();
+            }
+            slot.boot != Boot::Up
+        });
+    }
+
+    pub(super) fn masters(&self) -> impl Iterator<Item = &Slot> {
+        self.slots.values().filter(|slot| slot.is_master())
+    }
+
+    /// Whether the cluster's address and state depend on this node's port and volume.
+    pub(super) fn is_permanent(&self, slot: &Slot) -> bool {
+        self.head.initialized && slot.is_master() && self.masters().count() == 1
+    }
+
+    /// Returns the addresses of the API, once they can no longer change.
+    pub(super) fn endpoint(&self) -> Option<&Addresses> {
+        let (addresses, needs_floating) = match &self.config.as_ref()?.balancer {
+            Some(balancer) => (&self.head.balancer, balancer.floating_ip),
+            // A server that fails to build takes its port with it.
+            None => self
+                .masters()
+                .next()
+                .filter(|slot| self.head.initialized || slot.running_ms.is_some())
+                .map(|slot| (&slot.addresses, slot.machine.node.floating_ip))?,
+        };
+        (addresses.fixed.is_some() && (!needs_floating || addresses.floating.is_some())).then_some(addresses)
+    }
+
+    pub(super) fn require_config(&self) -> Result<&Config, Error> {
+        self.config.as_ref().ok_or_else(|| Error::Gone("the cluster has no resources in the cloud".to_owned()))
+    }
+}

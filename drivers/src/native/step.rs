@@ -1,0 +1,238 @@
+//! One call of an operation: edits the intended nodes, commits them, makes a pass, and judges the result.
+
+use std::time::Duration;
+
+use infrastructure::{Kind, spec::NodeId};
+use model::{cluster::master::MIN_MASTERS, nodegroup::NodeGroup, template::TemplateSpec};
+use openstack::{Session, nova, octavia};
+use secrets::Secret;
+
+use super::{
+    MAX_NODES, Settings, capabilities,
+    owner::Owner,
+    progress::Verdict,
+    resolve::{self, failed},
+    script, slots, spec,
+    state::{Boot, MASTERS, Machine, Slot, State},
+};
+use crate::{cloud::kubeadm, desired::DesiredCluster, error::Error, mark::Mark, provision::Progress};
+
+/// While only boots are awaited, the cloud is read this often.
+const RECHECK_MS: u64 = 30_000;
+/// The pause after a pass that the next one can build on at once.
+const SOON: Duration = Duration::from_millis(50);
+/// The most console logs that one call reads.
+const MAX_CONSOLE_LOGS: usize = 3;
+
+/// The change that a call asks for. Nodes are named by their external IDs.
+#[derive(Clone, Copy)]
+pub(super) enum Edit<'a> {
+    Create,
+    Update,
+    Remove(&'a [String]),
+    Replace(&'a [String]),
+    Surge(&'a TemplateSpec, &'a [String]),
+    Upgrade(&'a TemplateSpec, &'a [String]),
+}
+
+pub(super) struct Step<'a> {
+    owner: Owner<'a>,
+    session: &'a Session,
+    settings: &'a Settings,
+    desired: &'a DesiredCluster,
+    state: State,
+    now_ms: u64,
+    /// The keys of a new cluster, until they are saved.
+    keys: Option<Secret>,
+}
+
+impl<'a> Step<'a> {
+    pub(super) async fn begin(
+        session: &'a Session,
+        settings: &'a Settings,
+        mark: &Mark,
+        desired: &'a DesiredCluster,
+    ) -> Result<Self, Error> {
+        let (owner, now_ms) = (Owner::load(desired, mark.epoch, settings).await?, desired.ledger.store()?.now_ms());
+        let mut step = Self { state: owner.state(), owner, session, settings, desired, now_ms, keys: None };
+        step.fail_overdue_nodes().await;
+        step.state.begin(&mark.operation.to_string(), now_ms)?;
+        Ok(step)
+    }
+
+    /// Returns the cluster's records once the change is complete.
+    pub(super) async fn run(mut self, edit: Edit<'_>) -> Result<Progress<State>, Error> {
+        if matches!(edit, Edit::Create) && self.state.config.is_none() {
+            capabilities::check(self.desired, model::nodegroup::query::counts(&self.desired.groups).masters)?;
+            self.state.config = Some(resolve::config(self.session, self.settings, self.desired).await?);
+            self.keys = Some(script::generate_keys()?);
+        }
+        self.state.require_config()?;
+        self.edit(edit).await?;
+        let (mut state, mut poll_after) = (self.owner.save(self.state, self.keys).await?, self.settings.cloud.poll);
+        if state.head.settled_ms.is_none_or(|settled_ms| self.now_ms.saturating_sub(settled_ms) >= RECHECK_MS) {
+            let report = self.owner.pass(self.session, Some(&spec::of(&state, state.require_config()?))).await?;
+            state = self.owner.state();
+            state.record(&report, self.now_ms);
+            state = self.owner.save(state, None).await?;
+            poll_after = if report.progressed { SOON } else { poll_after };
+        }
+        match state.verdict() {
+            Verdict::Working(_) => Ok(Progress::Working { poll_after }),
+            Verdict::Failed(reason) => Err(Error::Refused(reason)),
+            Verdict::Done => Ok(Progress::Done(state)),
+        }
+    }
+
+    /// Makes one pass of the cluster's deletion.
+    pub(super) async fn delete(mut self) -> Result<Progress<()>, Error> {
+        if self.state.ledger.is_empty() {
+            return Ok(Progress::Done(()));
+        }
+        self.state.slots.clear();
+        self.state.config = None;
+        self.owner.save(self.state, None).await?;
+        let report = self.owner.pass(self.session, None).await?;
+        let mut state = self.owner.state();
+        state.record(&report, self.now_ms);
+        let state = self.owner.save(state, None).await?;
+        // The cloud controller would create its load balancers again while a server runs.
+        let has_servers = state.ledger.entries().any(|entry| entry.role.kind() == Kind::Server && entry.id.is_some());
+        let is_done = !has_servers && delete_service_balancers(self.session, &self.desired.id.to_string()).await? && report.is_settled();
+        Ok(if is_done {
+            Progress::Done(())
+        } else {
+            Progress::Working { poll_after: if report.progressed { SOON } else { self.settings.cloud.poll } }
+        })
+    }
+
+    async fn edit(&mut self, edit: Edit<'_>) -> Result<(), Error> {
+        let desired = self.desired;
+        match edit {
+            Edit::Create => {
+                self.restart_masters(State::has_failed_earlier, None).await?;
+                self.grow().await
+            }
+            Edit::Update => {
+                self.state.shrink(&desired.groups);
+                self.grow().await
+            }
+            Edit::Remove(nodes) => {
+                self.state.remove_workers(|slot| slot.is_among(nodes));
+                Ok(())
+            }
+            Edit::Replace(nodes) => {
+                // An index still names a master after its restart.
+                let is_due = |state: &State, slot: &Slot| {
+                    slot.is_among(nodes) && (nodes.contains(&slot.external_id()) && slot.server.is_some() || state.has_failed_earlier(slot))
+                };
+                self.restart_masters(is_due, None).await?;
+                self.state.remove_workers(|slot| slot.is_among(nodes));
+                self.grow().await
+            }
+            Edit::Surge(to, nodes) => {
+                let leaves = |slot: &Slot| slot.is_among(nodes) && slot.machine.image != to.image_id;
+                self.state.masters().filter(|slot| leaves(slot)).try_for_each(|slot| self.check_restart(slot, Some(to)))?;
+                for group in &desired.groups {
+                    let (leaving, staying): (Vec<_>, Vec<_>) =
+                        self.state.of_group(&slots::prefix(group)).map(leaves).partition(|leaves| *leaves);
+                    if !leaving.is_empty() && slots::prefix(group) != MASTERS {
+                        self.add(group, &to.image_id, slots::size(group).saturating_sub(staying.len())).await?;
+                    }
+                }
+                Ok(())
+            }
+            Edit::Upgrade(to, nodes) => {
+                let is_outdated = |slot: &Slot| slot.is_among(nodes) && slot.machine.image != to.image_id;
+                self.state.remove_workers(is_outdated);
+                self.restart_masters(|state, slot| is_outdated(slot) || (slot.is_among(nodes) && state.has_failed_earlier(slot)), Some(to))
+                    .await
+            }
+        }
+    }
+
+    /// Adds nodes to every group that is below its size.
+    async fn grow(&mut self) -> Result<(), Error> {
+        let desired = self.desired;
+        for group in &desired.groups {
+            let missing = slots::size(group).saturating_sub(self.state.of_group(&slots::prefix(group)).count());
+            self.add(group, resolve::image_of(desired, group), missing).await?;
+        }
+        Ok(())
+    }
+
+    async fn add(&mut self, group: &NodeGroup, image: &str, count: usize) -> Result<(), Error> {
+        if count == 0 {
+            return Ok(());
+        }
+        if self.desired.groups.iter().map(slots::size).fold(0, usize::saturating_add) > MAX_NODES as usize {
+            return Err(Error::Refused(format!("a cluster of the driver openstack can have at most {MAX_NODES} nodes")));
+        }
+        let machine = resolve::machine(self.session, self.state.require_config()?, self.desired, group, image).await?;
+        let (cluster, prefix) = (format!("jeroboam-{}", self.desired.id), slots::prefix(group));
+        (0..count).for_each(|_| self.state.add(&cluster, &prefix, machine.clone()));
+        Ok(())
+    }
+
+    /// Gives the selected masters new servers with the image of `to`, or else of their group: an upgrade's may have made them fail.
+    async fn restart_masters(&mut self, selects: impl Fn(&State, &Slot) -> bool, to: Option<&TemplateSpec>) -> Result<(), Error> {
+        let (desired, selected) = (self.desired, Vec::from_iter(self.state.masters().filter(|slot| selects(&self.state, slot)).cloned()));
+        for slot in selected {
+            self.check_restart(&slot, to)?;
+            let group = desired.groups.iter().find(|group| group.name == slot.machine.group);
+            let own = group.map_or(desired.template.image_id.as_str(), |group| resolve::image_of(desired, group));
+            let image = to.map_or(own, |to| &to.image_id);
+            let kube_tag = kubeadm::version(to.map_or(&desired.spec.labels, |to| &to.labels))?;
+            let mut machine = Machine { image: image.to_owned(), kube_tag, ..slot.machine };
+            // The server is deleted only if Nova can build another.
+            machine.node.image = resolve::image_id(self.session, image).await?;
+            if nova::any_flavor(self.session, &machine.node.flavor.id).await.map_err(failed("the flavor"))?.is_none() {
+                return Err(Error::Refused(format!("cannot replace a master: its flavor {} no longer exists", machine.node.flavor.id)));
+            }
+            self.state.restart(&slot.id, machine, self.now_ms)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a new server for this master could not get the cluster's state.
+    fn check_restart(&self, slot: &Slot, to: Option<&TemplateSpec>) -> Result<(), Error> {
+        to.map(|to| kubeadm::version(&to.labels)).transpose()?;
+        let has_peers = self.state.masters().count() >= MIN_MASTERS as usize;
+        if !self.state.head.initialized || has_peers || slot.boot != Boot::Up || (self.state.is_permanent(slot) && slot.volume.is_some()) {
+            return Ok(());
+        }
+        let remedy = format!("that needs {MIN_MASTERS} masters, or one with a volume for etcd");
+        Err(Error::Refused(format!("cannot replace the server of {} without losing the cluster's state: {remedy}", slot.name())))
+    }
+
+    async fn fail_overdue_nodes(&mut self) {
+        let timeout = self.settings.boot_timeout;
+        for (number, (id, has_joined)) in self.state.overdue(timeout, self.now_ms).into_iter().enumerate() {
+            let console = if number < MAX_CONSOLE_LOGS { self.console(&id).await } else { None };
+            let console = console.map(|line| format!("; its console log has: {line}")).unwrap_or_default();
+            let reason = match has_joined {
+                true => format!("it has stopped reporting during its boot{console}"),
+                false => format!("it has not reached {} within {} s of its start{console}", self.settings.join_url, timeout.as_secs()),
+            };
+            self.state.slots.entry(id).and_modify(|slot| slot.boot = Boot::Failed(reason));
+        }
+    }
+
+    /// Returns the join client's last message, or else the last line.
+    async fn console(&self, id: &NodeId) -> Option<String> {
+        let log = nova::console_log(self.session, self.state.slots.get(id)?.server.as_ref()?, 100);
+        let log = tokio::time::timeout(Duration::from_secs(5), log).await.ok()?.ok()?;
+        let line = log.lines().rfind(|line| line.contains("jeroboam: ")).or_else(|| log.lines().rfind(|line| !line.trim().is_empty()))?;
+        Some(line.chars().filter(|character| !character.is_control()).take(300).collect())
+    }
+}
+
+/// Starts deleting the load balancers that Kubernetes has created for services and ingresses. Returns whether none is left.
+async fn delete_service_balancers(session: &Session, cluster: &str) -> Result<bool, Error> {
+    let balancers = resolve::optional(octavia::of_cluster(session, cluster).await).map_err(failed("the load balancers of services"))?;
+    for balancer in &balancers {
+        let removal = octavia::remove_of_cluster(session, cluster, balancer).await;
+        removal.map_err(|error| Error::from_openstack("failed to delete a service's load balancer", &error))?;
+    }
+    Ok(balancers.is_empty())
+}

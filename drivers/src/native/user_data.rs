@@ -1,0 +1,25 @@
+//! A server's user data: the join client, the members' URL and CA, a one-time token, and the user's public key.
+
+use serde_json::json;
+
+use super::{Settings, state::Config};
+use crate::boot;
+
+/// Returns a configuration for cloud-init. JSON is YAML, so no value needs further quoting.
+pub(super) fn render(settings: &Settings, config: &Config, token: &str) -> String {
+    let authorities = String::from_utf8_lossy(settings.cloud.node_authorities.as_deref().unwrap_or_default());
+    let [_, https_proxy, _] = &config.proxies;
+    let files = [
+        ("join", boot::JOIN_CLIENT),
+        ("join.url", &settings.join_url),
+        ("join.token", token),
+        ("join.proxy", https_proxy),
+        ("cloud.crt", &authorities),
+    ];
+    let files = files.map(|(name, content)| json!({"path": format!("/etc/jeroboam/{name}"), "permissions": "0600", "content": content}));
+    let mut document = json!({"write_files": files, "runcmd": [["bash", "/etc/jeroboam/join"]]});
+    if let Some(key) = &config.public_key {
+        document["ssh_authorized_keys"] = json!([key.trim()]);
+    }
+    format!("#cloud-config\n{document}\n")
+}
