@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from cloud import WORK, Cluster, Tenant, etcd_members, eventually, log, machines
+from cloud import HEAT, WORK, Cluster, Tenant, etcd_members, eventually, log, machines
 from workloads import pod, start
 
 demo, admin = Tenant("demo"), Tenant("admin")
@@ -65,11 +65,11 @@ def create_fragile() -> None:
     labels = "availability_zone=nova,auto_healing_enabled=true,auto_healing_after=45"
     template = demo.template("fragile", "reused", "--docker-volume-size", "4", "--labels", labels)
     demo.cli("coe", "cluster", "create", "fragile", "--cluster-template", template, "--node-count", "1")
-    await_reason(fragile, "waiting for Heat to create")
+    await_reason(fragile, "waiting for Heat to create" if HEAT else "waiting for the cloud")
     fragile.wait("CREATE_COMPLETE", kill_owner_after_s=6)
     fragile.configure()
     events = demo.magnum("GET", "/clusters/fragile/events")["events"]
-    assert any("the signal to Heat from server" in event["detail"] for event in events), events
+    assert any(("the signal to Heat from server" if HEAT else "waiting for nodes to boot") in event["detail"] for event in events), events
     assert not [event for event in events if event["type"] == "cluster.warning"], events
     for server in fragile.servers().values():
         assert not [key for key in demo.api.compute.get_server(server).metadata if "trust" in key]
@@ -85,7 +85,8 @@ def master_in_error() -> None:
     upload_image("reused")
     fragile.kubectl("-n", "kube-system", "delete", "secrets", "--field-selector", "type=bootstrap.kubernetes.io/token")
     admin.api.compute.reset_server_state(master, "error")
-    assert_refused(409, f"openstack server reboot --hard {master}", "ca", "rotate", "fragile")
+    if HEAT:
+        assert_refused(409, f"openstack server reboot --hard {master}", "ca", "rotate", "fragile")
     fragile.change("cluster", "resize", "fragile", "2")
     admin.api.compute.reset_server_state(master, "active")
     after = fragile.servers()
@@ -107,10 +108,15 @@ def no_host() -> None:
 
 
 def retired_flavor() -> None:
-    """One stack cannot be updated without the flavor, so the request is refused with a command that works."""
+    """One stack cannot be updated without the flavor, so the request is refused with a command that works. Without Heat, only new
+    nodes of that group need it."""
     admin.api.compute.delete_flavor(admin.api.compute.find_flavor("gpu"))
     uuid = fragile.show()["uuid"]
-    assert_refused(409, f"openstack coe nodegroup delete {uuid} gpu", "cluster", "resize", "fragile", "2")
+    if HEAT:
+        assert_refused(409, f"openstack coe nodegroup delete {uuid} gpu", "cluster", "resize", "fragile", "2")
+    else:
+        fragile.change("cluster", "resize", "fragile", "2")
+        fragile.change("cluster", "resize", "fragile", "1")
     fragile.change("nodegroup", "delete", uuid, "gpu")
 
 
@@ -141,14 +147,14 @@ def take_over() -> None:
 def blocked_deletion() -> None:
     """The deletion gets past an ingress's load balancer and a worker in ERROR with a volume, and names the tenant's port that blocks it."""
     uuid = fragile.show()["uuid"]
-    (network,) = demo.api.network.networks(tags=f"jeroboam.cluster={uuid}")
+    (network,) = demo.api.network.networks(**({"tags": f"jeroboam.cluster={uuid}"} if HEAT else {"name": f"jeroboam-{uuid}-network"}))
     description = f"Kubernetes Ingress shop in namespace default from cluster {uuid}, version: 7"
     ingress = demo.api.load_balancer.create_load_balancer(vip_subnet_id=network.subnet_ids[0], description=description)
     demo.api.load_balancer.wait_for_load_balancer(ingress.id)
     port = demo.api.network.create_port(network_id=network.id)
     admin.api.compute.reset_server_state(*fragile.servers("minion").values(), "error")
     demo.cli("coe", "cluster", "delete", "fragile")
-    await_reason(fragile, f"openstack port delete {port.id}")
+    await_reason(fragile, f"openstack port delete {port.id}" if HEAT else port.id)
     demo.cli("port", "delete", port.id)
     eventually("the deletion", lambda: not fragile.exists(), 600)
     assert demo.api.load_balancer.find_load_balancer(ingress.id) is None
@@ -172,8 +178,10 @@ def dead_master() -> None:
     with dead_hypervisor(before["master-000001"]) as service:
         eventually("bad health", lambda: aging.show()["health_status_reason"].get("master-000001.Ready") == "False")
         demo.cli("coe", "cluster", "resize", "aging", "3", "--nodegroup", "default-master", "--nodes-to-remove", "master-000001")
-        await_reason(aging, "Nova must mark that as down first")
-        assert demo.api.compute.get_server(before["master-000001"]).task_state is None, "a deletion would wait in the host's queue"
+        # Heat reuses the master's port, which a deletion that waits in the host's queue would unbind later.
+        if HEAT:
+            await_reason(aging, "Nova must mark that as down first")
+            assert demo.api.compute.get_server(before["master-000001"]).task_state is None, "a deletion would wait in the host's queue"
         mark_down(service)
         aging.wait("UPDATE_COMPLETE", kill_owner_after_s=6)
     after, new_members = eventually("the nodes", aging.servers), eventually("etcd", lambda: etcd_members(aging))
@@ -186,11 +194,12 @@ def dead_master() -> None:
 
 
 def broken_master() -> None:
-    """A master in ERROR stops the replacement of another one, and is replaced itself."""
+    """A master in ERROR is replaced. It stops a stack from replacing another one."""
     before = aging.servers()
     admin.api.compute.reset_server_state(before["master-000002"], "error")
     replace = ("cluster", "resize", "aging", "3", "--nodegroup", "default-master", "--nodes-to-remove")
-    assert_refused(409, f"--nodes-to-remove {before['master-000002']}", *replace, "master-000001")
+    if HEAT:
+        assert_refused(409, f"--nodes-to-remove {before['master-000002']}", *replace, "master-000001")
     aging.change(*replace, before["master-000002"])
     after = eventually("the nodes", aging.servers)
     assert [name for name in before if after[name] != before[name]] == ["master-000002"], after

@@ -18,6 +18,10 @@ ROOT = Path(__file__).resolve().parents[2]
 MEMBERS = Path(os.environ["TEST_CLOUD_MEMBERS"])
 WORK = Path(os.environ["TEST_CLOUD_HOME"]) / "run" / "campaign"
 OPERATION_TIMEOUT_S = 2400
+DRIVER = os.environ.get("TEST_CLOUD_DRIVER", "heat")
+HEAT = {"heat": True, "openstack": False}[DRIVER]
+# Times are measured without kills.
+KILLS = os.environ.get("TEST_CLOUD_KILLS") != "0"
 
 
 def run(*command: str, stdin: str | None = None, cwd: Path | None = None, timeout_s: float = 600) -> str:
@@ -80,7 +84,7 @@ class Tenant:
             "server": api.compute.servers(),
             "server group": api.compute.server_groups(),
             "volume": api.block_storage.volumes(),
-            "stack": api.orchestration.stacks(),
+            "stack": api.orchestration.stacks() if HEAT else [],
             "load balancer": api.load_balancer.load_balancers(),
             "network": api.network.networks(**own),
             "router": api.network.routers(**own),
@@ -98,6 +102,9 @@ class Cluster:
 
     def show(self) -> Json:
         return self.tenant.magnum("GET", f"/clusters/{self.name}")
+
+    def ledger(self) -> Json:
+        return self.tenant.magnum("GET", f"/clusters/{self.name}/resources")
 
     def exists(self) -> bool:
         return any(found["name"] == self.name for found in self.tenant.magnum("GET", "/clusters")["clusters"])
@@ -131,6 +138,8 @@ class Cluster:
 
     def kill_owner(self, uuid: str) -> bool:
         """Kills the owner with SIGKILL, and restarts it once its lease has expired."""
+        if not KILLS:
+            return True
         rows = Tenant("admin").magnum("GET", "/jeroboam/ownership")["ownership"]
         owner = next((row["member"] for row in rows if row["cluster"] == uuid), None)
         if owner:

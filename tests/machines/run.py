@@ -1,12 +1,14 @@
 """Runs clusters on the test cloud whose servers boot, and kills the owner during each operation.
 
-usage: cargo xtask machines in python tests/machines/run.py [STEP…]
+usage: cargo xtask machines in [env TEST_CLOUD_DRIVER=openstack] python tests/machines/run.py [STEP…]
 
 The steps run in order, and later ones use the clusters of earlier ones. After a failure, the remaining steps can be named.
+The driver is `heat` by default. For `openstack`, Heat is stopped.
 """
 
 import json
 import os
+import signal
 import socket
 import sys
 import time
@@ -16,7 +18,7 @@ from pathlib import Path
 import accidents
 import autoscaler
 import released
-from cloud import MEMBERS, ROOT, WORK, Cluster, Tenant, etcd_members, eventually, log, machines, run
+from cloud import DRIVER, HEAT, MEMBERS, ROOT, WORK, Cluster, Tenant, etcd_members, eventually, log, machines, run
 from workloads import Availability, deploy_web, fetch, pod, start
 
 demo, other, admin = Tenant("demo"), Tenant("other"), Tenant("admin")
@@ -24,6 +26,9 @@ demo, other, admin = Tenant("demo"), Tenant("other"), Tenant("admin")
 web, ha = Cluster(demo, "web"), Cluster(other, "ha")
 
 STEPS: dict[str, Callable[[], None]] = {}
+# The steps about stacks, other COEs or images without kubeadm; and those about features that the driver `openstack` lacks.
+HEAT_ONLY = {"stack_check", "swarm", "host_programs", "released_stack"}
+MISSING = {"autoscale": "autoscaling", "rotate": "CA rotation"}
 
 
 def step(function: Callable[[], None]) -> Callable[[], None]:
@@ -65,6 +70,25 @@ def connects(server: str, address: str, port: int) -> bool:
     return machines("exec", server, "bash", "-c", f"timeout 5 bash -c '</dev/tcp/{address}/{port}' 2>/dev/null; echo $?") == "0"
 
 
+def configure_members() -> None:
+    """The driver `openstack` gets the account of `heat`, and so becomes the default for Kubernetes."""
+    path = MEMBERS / "jeroboam.toml"
+    config = path.read_text().partition("[drivers.openstack]\n")[0]
+    if "addon_catalog" not in config:
+        config = config.replace("[drivers.heat]\n", f'[drivers.heat]\naddon_catalog = "{WORK}/catalog.yaml"\n')
+    if not HEAT:
+        account = config.partition("[drivers.heat]\n")[2].replace("tenant_projects = true\n", "")
+        url = os.environ["TEST_CLOUD_FILES_URL"].replace("http:", "https:").replace(":8080", ":9512")
+        config += f'[drivers.openstack]\n{account}api_url = "{url}"\nnode_ca_file = "{MEMBERS}/api.crt"\n'
+    path.write_text(config)
+
+
+def stop_heat() -> None:
+    for file in (WORK.parent / "openstack/run/log").glob("heat*.pid"):
+        os.killpg(int(file.read_text()), signal.SIGKILL)
+        file.unlink()
+
+
 @step
 def prepare() -> None:
     """Publishes a Helm chart, adds it to the members' catalog, and records the cloud's resources."""
@@ -75,9 +99,9 @@ def prepare() -> None:
     catalog = (chart / "catalog.yaml").read_text().replace("@REPOSITORY@", os.environ["TEST_CLOUD_FILES_URL"])
     # An add-on that calls the cloud gives the masters the trust, which the autoscaler's replay uses.
     (WORK / "catalog.yaml").write_text(catalog.replace("  hello:\n", "  hello:\n    cloud_config: true\n"))
-    config = MEMBERS / "jeroboam.toml"
-    if "addon_catalog" not in config.read_text():
-        config.write_text(config.read_text().replace("[drivers.heat]\n", f'[drivers.heat]\naddon_catalog = "{WORK}/catalog.yaml"\n'))
+    configure_members()
+    if not HEAT:
+        stop_heat()
     (WORK / "jeroboam").write_bytes((MEMBERS / "jeroboam").read_bytes())
     (WORK / "jeroboam").chmod(0o755)
     machines("members", str(WORK / "jeroboam"))
@@ -87,6 +111,16 @@ def prepare() -> None:
 @step
 def create() -> None:
     web.create(web_template("v1", "kubernetes", "v1.34.0"), "--node-count", "2")
+
+
+def assert_spent_tokens(cluster: Cluster) -> None:
+    """User data has no key or password, its token no longer works even for its node, and the ledger names the servers."""
+    servers = cluster.servers()
+    assert {found["id"] for found in cluster.ledger()["resources"] if found["type"] == "server"} == set(servers.values())
+    for server in servers.values():
+        user_data = machines("exec", server, "cat", "/var/lib/cloud/instance/user-data.txt")
+        assert "join.token" in user_data and "PRIVATE KEY" not in user_data and "password" not in user_data
+        assert machines("exec", server, "bash", "-c", "source <(sed '$d' /etc/jeroboam/join); send '\"reason\": \"\"'") == "401"
 
 
 @step
@@ -101,15 +135,30 @@ def services() -> None:
     assert "requestheader-client-ca-file" in web.get("-n", "kube-system", "configmap", "extension-apiserver-authentication")["data"]
     assert "NodeRestriction,DenyServiceExternalIPs" in json.dumps(web.get("-n", "kube-system", "pod", "kube-apiserver-master-000000"))
     tokens = web.get("-n", "kube-system", "secrets", "--field-selector", "type=bootstrap.kubernetes.io/token")["items"]
-    assert tokens and all("expiration" in token["data"] for token in tokens), "join tokens expire"
+    assert (tokens or not HEAT) and all("expiration" in token["data"] for token in tokens), "join tokens expire"
     trusted = [name for name, server in web.servers().items() if "jeroboam.trust_id" in demo.api.compute.get_server(server).metadata]
-    assert trusted == ["master-000000"], trusted
+    assert trusted == (["master-000000"] if HEAT else []), trusted
+    if not HEAT:
+        assert_spent_tokens(web)
     deploy_web(web)
     start(web, pod("client", "master-000000"))
     assert eventually("the service", lambda: fetch(web, "client", "web")).startswith("minion-")
     assert eventually("the add-on", lambda: fetch(web, "client", "hello.hello")) == f"hi from {web.show()['uuid']}"
     assert web.wait_healthy()["addon.hello"] == "ok"
     web.kubectl("delete", "pod", "client")
+
+
+@step
+def credentials() -> None:
+    """A new trust reaches the add-on's Secret."""
+
+    def cloud_conf() -> str:
+        return web.get("-n", "hello", "secret", "hello-cloud-config")["data"]["cloud.conf"]
+
+    before = cloud_conf()
+    demo.magnum("PATCH", "/credentials/web")
+    web.wait("UPDATE_COMPLETE")
+    eventually("the new trust", lambda: cloud_conf() != before)
 
 
 @step
@@ -336,10 +385,11 @@ def broken_upgrade() -> None:
     log(shown["status_reason"])
     broken = other.api.image.find_image("kubernetes-broken").id
     changed = [server.id for server in other.api.compute.servers() if server.image.get("id") == broken]
-    (name,) = [name for name, server in before.items() if server in changed]
+    (name,) = [node["name"] for node in other.magnum("GET", "/clusters/ha/nodes")["nodes"] if node["external_id"] in changed]
     assert len(changed) == 1 and name.startswith("master") and name in shown["status_reason"], changed
     ha.change("cluster", "upgrade", "ha", "ha-v1")
-    assert eventually("the nodes", ha.servers) == before and len(etcd_members(ha)) == 3
+    after = eventually("the nodes", ha.servers)
+    assert [node for node in before if after[node] != before[node]] == ([] if HEAT else [name]) and len(etcd_members(ha)) == 3
 
 
 @step
@@ -396,7 +446,10 @@ def leftovers() -> None:
 def main(names: list[str]) -> None:
     if unknown := [name for name in names if name not in STEPS]:
         sys.exit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(STEPS)}")
-    for name in names or STEPS:
+    for name in names or [name for name in STEPS if HEAT or name not in HEAT_ONLY]:
+        if not HEAT and name in MISSING:
+            print(f"{name}: SKIPPED: the driver {DRIVER} has no {MISSING[name]}", flush=True)
+            continue
         print(name, flush=True)
         began = time.monotonic()
         STEPS[name]()

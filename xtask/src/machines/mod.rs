@@ -113,7 +113,7 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
 
 /// Everything that needs the network, which the namespaces do not have.
 fn install() -> Result<()> {
-    install::debian(&["mmdebstrap", "runc", "iproute2", "iptables", "haproxy", "procps", "systemd"])?;
+    install::debian(&["mmdebstrap", "runc", "iproute2", "iptables", "haproxy", "openssl", "procps", "systemd"])?;
     openstack::install()?;
     install::python("machines/client", CLIENT)?;
     // Running servers use the images.
@@ -170,7 +170,11 @@ fn start_members(binary: Option<&str>) -> Result<()> {
         let keystone = format!("http://{OUTSIDE}:15035/v3");
         let values = [("keystone", keystone.as_str()), ("password_file", &password), ("outside", OUTSIDE)];
         members::configure(&directory, &keystone, &files::template("test-cloud-heat.toml", &values)?)?;
-        files::write(&balancer, files::template("test-cloud-haproxy.cfg", &[("outside", OUTSIDE)])?)?;
+        // Booting nodes of the driver `openstack` need TLS. HAProxy looks for the key beside the certificate.
+        let (certificate, names) = (format!("{directory}/api.crt"), format!("subjectAltName=IP:{OUTSIDE}"));
+        let request = cmd!("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=api -addext {names}");
+        request.args(["-addext", "basicConstraints=CA:FALSE", "-out", &certificate, "-keyout", &format!("{certificate}.key")]).quietly()?;
+        files::write(&balancer, files::template("test-cloud-haproxy.cfg", &[("outside", OUTSIDE), ("certificate", &certificate)])?)?;
     }
     members::start(&copy, &directory, [9521, 9531, 9541], json!({ "config": config }))?;
     Daemon::new(&directory, "haproxy").start(cmd!("haproxy -f {balancer}"))?.wait_for_http(&format!("http://{OUTSIDE}:9511/"))?;

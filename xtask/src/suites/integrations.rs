@@ -93,7 +93,7 @@ pub(crate) fn tests_on_openstack(variables: &[(&str, String)]) -> Result<()> {
     tests.envs(&OpenStack::shared()?.variables()).envs(variables).run()
 }
 
-/// The drivers' tests and `chaos cloud` with these arguments; then the cluster campaign on the test cloud.
+/// The drivers' tests and `chaos cloud` with these arguments; then the cluster campaign on the test cloud, for both drivers.
 pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     let (steps, chaos, member) = (Steps::new(), program("chaos"), program("jeroboam"));
     cargo::build(&[])?;
@@ -111,14 +111,18 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     steps.run("a cloud whose servers boot", || test_cloud_up().map(|started| _cloud = started))?;
     steps.run("the test cloud's own checks", || on_test_cloud(&["in", "python", "scripts/machines/check.py"]))?;
     on_test_cloud(&["in", "env", &format!("JEROBOAM_PREVIOUS={previous}"), "python", "tests/machines/run.py"])?;
+    on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/run.py"])?;
     steps.summarize("openstack")
 }
 
-/// The first steps of the cluster campaign.
+/// The first steps of the cluster campaign, for both drivers.
 pub(crate) fn kubeadm() -> Result<()> {
     cargo::build(&["jeroboam", "testkit"])?;
     let _cloud = test_cloud_up()?;
-    on_test_cloud(&["in", "python", "tests/machines/run.py", "prepare", "create", "services"])
+    let steps = ["python", "tests/machines/run.py", "prepare", "create", "services", "delete_web"];
+    ["heat", "openstack"]
+        .iter()
+        .try_for_each(|driver| on_test_cloud(&[&["in", "env", &format!("TEST_CLOUD_DRIVER={driver}")], &steps[..]].concat()))
 }
 
 fn on_test_cloud(arguments: &[&str]) -> Result<()> {
