@@ -51,6 +51,23 @@ def eventually(what: str, check: Callable[[], T | None], timeout_s: float = 300)
     raise AssertionError(f"timed out waiting for {what}{last}")
 
 
+def configure_members(with_openstack: bool, catalog: Path | None = None) -> None:
+    """Restarts the members. The driver `openstack` gets the account of `heat`, and so becomes the default for Kubernetes."""
+    path = MEMBERS / "jeroboam.toml"
+    config = path.read_text().partition("[drivers.openstack]\n")[0]
+    if catalog and "addon_catalog" not in config:
+        config = config.replace("[drivers.heat]\n", f'[drivers.heat]\naddon_catalog = "{catalog}"\n')
+    if with_openstack:
+        account = config.partition("[drivers.heat]\n")[2].replace("tenant_projects = true\n", "")
+        url = os.environ["TEST_CLOUD_FILES_URL"].replace("http:", "https:").replace(":8080", ":9512")
+        config += f'[drivers.openstack]\n{account}api_url = "{url}"\nnode_ca_file = "{MEMBERS}/api.crt"\n'
+    path.write_text(config)
+    WORK.mkdir(parents=True, exist_ok=True)
+    (WORK / "jeroboam").write_bytes((MEMBERS / "jeroboam").read_bytes())
+    (WORK / "jeroboam").chmod(0o755)
+    machines("members", str(WORK / "jeroboam"))
+
+
 class Tenant:
     def __init__(self, name: str, endpoint: str | None = None, username: str | None = None) -> None:
         """With `endpoint`, `magnum` calls that URL instead of the catalog's. With `username`, it calls as that user of the project."""

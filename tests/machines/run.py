@@ -18,7 +18,7 @@ from pathlib import Path
 import accidents
 import autoscaler
 import released
-from cloud import DRIVER, HEAT, MEMBERS, ROOT, WORK, Cluster, Tenant, etcd_members, eventually, log, machines, run
+from cloud import DRIVER, HEAT, ROOT, WORK, Cluster, Tenant, configure_members, etcd_members, eventually, log, machines, run
 from workloads import Availability, deploy_web, fetch, pod, start
 
 demo, other, admin = Tenant("demo"), Tenant("other"), Tenant("admin")
@@ -70,20 +70,8 @@ def connects(server: str, address: str, port: int) -> bool:
     return machines("exec", server, "bash", "-c", f"timeout 5 bash -c '</dev/tcp/{address}/{port}' 2>/dev/null; echo $?") == "0"
 
 
-def configure_members() -> None:
-    """The driver `openstack` gets the account of `heat`, and so becomes the default for Kubernetes."""
-    path = MEMBERS / "jeroboam.toml"
-    config = path.read_text().partition("[drivers.openstack]\n")[0]
-    if "addon_catalog" not in config:
-        config = config.replace("[drivers.heat]\n", f'[drivers.heat]\naddon_catalog = "{WORK}/catalog.yaml"\n')
-    if not HEAT:
-        account = config.partition("[drivers.heat]\n")[2].replace("tenant_projects = true\n", "")
-        url = os.environ["TEST_CLOUD_FILES_URL"].replace("http:", "https:").replace(":8080", ":9512")
-        config += f'[drivers.openstack]\n{account}api_url = "{url}"\nnode_ca_file = "{MEMBERS}/api.crt"\n'
-    path.write_text(config)
-
-
 def stop_heat() -> None:
+    """Runs before each step, because restarting one service starts all that are stopped."""
     for file in (WORK.parent / "openstack/run/log").glob("heat*.pid"):
         os.killpg(int(file.read_text()), signal.SIGKILL)
         file.unlink()
@@ -99,12 +87,7 @@ def prepare() -> None:
     catalog = (chart / "catalog.yaml").read_text().replace("@REPOSITORY@", os.environ["TEST_CLOUD_FILES_URL"])
     # An add-on that calls the cloud gives the masters the trust, which the autoscaler's replay uses.
     (WORK / "catalog.yaml").write_text(catalog.replace("  hello:\n", "  hello:\n    cloud_config: true\n"))
-    configure_members()
-    if not HEAT:
-        stop_heat()
-    (WORK / "jeroboam").write_bytes((MEMBERS / "jeroboam").read_bytes())
-    (WORK / "jeroboam").chmod(0o755)
-    machines("members", str(WORK / "jeroboam"))
+    configure_members(with_openstack=not HEAT, catalog=WORK / "catalog.yaml")
     (WORK / "inventory.json").write_text(json.dumps(sorted(inventory())))
 
 
@@ -450,6 +433,8 @@ def main(names: list[str]) -> None:
         if not HEAT and name in MISSING:
             print(f"{name}: SKIPPED: the driver {DRIVER} has no {MISSING[name]}", flush=True)
             continue
+        if not HEAT:
+            stop_heat()
         print(name, flush=True)
         began = time.monotonic()
         STEPS[name]()
