@@ -1,6 +1,7 @@
 //! A member that has lost its data does not create a second Raft group.
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
 };
@@ -17,6 +18,11 @@ fn refusal(member: &Member) -> String {
 /// Returns the files that a refusal says to delete.
 pub(crate) fn named_records(refusal: &str) -> Vec<PathBuf> {
     refusal.split_once(", delete ").unwrap().1.split(" and ").map(PathBuf::from).collect()
+}
+
+/// Returns the directories of those files. A kill during a write leaves two files in one.
+fn named_places(refusal: &str) -> BTreeSet<PathBuf> {
+    named_records(refusal).iter().map(|file| file.parent().unwrap().to_owned()).collect()
 }
 
 fn wipe(member: &Member) {
@@ -42,7 +48,7 @@ fn no_emptied_member_bootstraps_while_its_peers_are_down() {
             wipe(member);
             let refusal = refusal(member);
             assert!(refusal.contains(&format!("`jeroboam member remove {number}`")), "{refusal}");
-            assert_eq!(named_records(&refusal).len(), if tls { 2 } else { 1 }, "{refusal}");
+            assert_eq!(named_places(&refusal).len(), if tls { 2 } else { 1 }, "{refusal}");
             assert!(!member.data.join("IDENTITY").exists());
             assert_eq!(complaint(&exit_of(member, &[])), refusal, "without the flag, it is not told to add it");
         }
@@ -71,7 +77,7 @@ fn either_the_certificate_directory_or_the_record_directory_is_enough() {
     let [mut first, mut second] = pair(directory.path(), true);
     first.kill();
     fs::remove_dir_all(first.data.parent().unwrap()).unwrap();
-    assert_eq!(named_records(&refusal(&first)).iter().map(|file| file.parent().unwrap()).collect::<Vec<_>>(), [tls_dir(&first)]);
+    assert_eq!(named_places(&refusal(&first)), BTreeSet::from([PathBuf::from(tls_dir(&first))]));
 
     // A member whose records are missing, as after an upgrade, writes them at its next start.
     second.kill();
