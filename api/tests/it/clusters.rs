@@ -201,7 +201,7 @@ async fn invalid_creates_are_refused_immediately() {
     server.post("/v1/clustertemplates", r#"{"name":"k","coe":"kubernetes","image_id":"i"}"#).send().await.is(201);
     server.post("/v1/clustertemplates", r#"{"name":"h","coe":"swarm","image_id":"i","driver":"heat"}"#).send().await.is(201);
     let refused = server.post("/v1/clusters", r#"{"cluster_template_id":"k"}"#).send().await.is(400);
-    assert!(refused.text.contains("kubernetes needs driver heat"), "{}", refused.text);
+    assert!(refused.text.contains("kubernetes needs driver openstack or heat"), "{}", refused.text);
     server.post("/v1/clusters", r#"{"cluster_template_id":"h"}"#).send().await.is(400);
     for bad in [
         r#"{"name":"c"}"#,

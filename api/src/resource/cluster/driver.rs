@@ -3,7 +3,7 @@
 //! Members announce their drivers by name, so a rolling upgrade can add one. Magnum selects a driver by server type, image distribution and
 //! COE. Templates written for its drivers ([`MAGNUM`]) keep working: they get the default driver for their COE.
 
-use model::{Fault, View, cluster::Observed, driver::Capabilities, member, template::TemplateSpec};
+use model::{Command, Fault, View, cluster::Observed, command::LedgerWrite, driver::Capabilities, member, template::TemplateSpec};
 
 use crate::{
     error::Error,
@@ -62,18 +62,23 @@ pub(super) fn named(template: &TemplateSpec) -> Option<&str> {
 /// # Errors
 /// 400 if no member has a suitable driver.
 pub(super) fn choose(view: &(impl View + ?Sized), template: &TemplateSpec, settings: &Settings) -> Result<String, Error> {
-    select(template, settings, &announced(view)?).map(str::to_owned)
+    select(template, settings, &announced(view)?, model::meta::cluster_version(view)?).map(str::to_owned)
 }
 
-fn select<'a>(template: &'a TemplateSpec, settings: &'a Settings, announced: &[String]) -> Result<&'a str, Error> {
+fn select<'a>(template: &'a TemplateSpec, settings: &'a Settings, announced: &[String], cluster_version: u32) -> Result<&'a str, Error> {
     let coe = template.coe.as_str();
     let is_announced = |driver: &str| announced.iter().any(|name| name == driver);
     let driver = match template.driver.as_deref().or(settings.drivers.default.as_deref()) {
         Some(driver) if !is_magnum(driver) => driver,
         magnum => {
             let defaults = || settings.catalog.iter().filter(|driver| driver.coes().contains(&coe) && driver.is_default_for(coe));
-            let usable = defaults().find(|driver| is_announced(driver.name()) && enabled(driver.name(), settings).is_ok());
-            let driver = usable.or_else(|| defaults().next());
+            let on_members = || defaults().filter(|driver| is_announced(driver.name()));
+            let usable = on_members().find(|driver| enabled(driver.name(), settings).and(check_version(**driver, cluster_version)).is_ok());
+            let names = Vec::from_iter(defaults().map(|driver| driver.name()));
+            if names.len() > 1 && on_members().next().is_none() {
+                return Err(not_on_any_member(&names.join(" or "), coe));
+            }
+            let driver = usable.or_else(|| on_members().next()).or_else(|| defaults().next());
             let driver =
                 driver.ok_or_else(|| Error::invalid(format!("there is no default driver for the COE {coe}; name one in the template")))?;
             check_magnum_driver(template, magnum, *driver, settings)?;
@@ -85,9 +90,24 @@ fn select<'a>(template: &'a TemplateSpec, settings: &'a Settings, announced: &[S
     }
     enabled(driver, settings)?;
     if !is_announced(driver) {
-        return Err(Error::invalid(format!("the COE {coe} needs driver {driver}, which is not enabled on any member")));
+        return Err(not_on_any_member(driver, coe));
     }
+    declared(settings, driver).map_or(Ok(()), |driver| check_version(driver, cluster_version))?;
     Ok(driver)
+}
+
+/// A driver that keeps a ledger cannot write it before the upgrade is finalized.
+fn check_version(driver: &dyn Capabilities, cluster_version: u32) -> Result<(), Error> {
+    let needed = model::version::needed(&Command::LedgerWrite(LedgerWrite::default()));
+    if cluster_version < needed && driver.inventory(&[]).is_ok() {
+        let remedy = "an operator must run `jeroboam upgrade finalize`";
+        return Err(Error::invalid(format!("driver {} needs cluster version {needed}; {remedy}", driver.name())));
+    }
+    Ok(())
+}
+
+fn not_on_any_member(driver: &str, coe: &str) -> Error {
+    Error::invalid(format!("the COE {coe} needs driver {driver}, which is not enabled on any member"))
 }
 
 /// Checks the Magnum driver that `driver` stands in for: the named one, or the one that fits the template.
@@ -152,7 +172,7 @@ mod tests {
         let drivers = Drivers { disabled: vec!["swarm_fedora_atomic_v2".to_owned()], default: None };
         let settings = Settings { drivers, catalog: drivers::registry::CATALOG, ..Settings::default() };
         let announced: Vec<String> = announced.iter().map(|name| (*name).to_owned()).collect();
-        select(&template, &settings, &announced).map(str::to_owned).map_err(|error| error.status().as_u16())
+        select(&template, &settings, &announced, model::version::VERSION).map(str::to_owned).map_err(|error| error.status().as_u16())
     }
 
     #[test]
@@ -183,6 +203,20 @@ mod tests {
         assert_eq!(selected(&["heat", "openstack"], ("vm", None, "kubernetes"), None).unwrap(), "openstack");
         assert_eq!(selected(&["heat", "local"], ("vm", None, "swarm"), None).unwrap(), "local");
         assert_eq!(selected(&["heat"], ("vm", None, "swarm"), None).unwrap(), "heat");
+    }
+
+    #[test]
+    fn a_driver_with_a_ledger_is_not_selected_before_the_upgrade_is_finalized() {
+        let settings = Settings { catalog: drivers::registry::CATALOG, ..Settings::default() };
+        let announced = ["heat", "openstack"].map(str::to_owned);
+        let unnamed = TemplateSpec { coe: "kubernetes".to_owned(), ..TemplateSpec::default() };
+        let named = TemplateSpec { driver: Some("openstack".to_owned()), ..unnamed.clone() };
+        assert_eq!(select(&unnamed, &settings, &announced, 12).ok(), Some("heat"));
+        assert_eq!(select(&unnamed, &settings, &announced, 13).ok(), Some("openstack"));
+        for (template, announced) in [(&named, &announced[..]), (&unnamed, &announced[1..])] {
+            let error = select(template, &settings, announced, 12).unwrap_err();
+            assert!(format!("{error:?}").contains("needs cluster version 13"), "{error:?}");
+        }
     }
 
     #[test]
