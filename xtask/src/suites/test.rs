@@ -20,21 +20,24 @@ const ON_CLUSTERS: &str = "drivers-it";
 const NO_CLOUD: &[&str] = &["--skip", "real_cloud"];
 
 /// The test binaries that take longest. They start first, so that none runs alone at the end.
-const SLOWEST: &[&str] = &["node-it", "model-it", "conductor-it", "drivers-it", "api-it", "raft-it", "storage-it", "infrastructure-it"];
+const SLOWEST: &[&str] = &["node-it", "model-it", "conductor-it", "raft-it", "drivers-it", "api-it", "storage-it", "infrastructure-it"];
 
-/// Together, these take over half of the tests' time. `make check` leaves them to `make test`.
+/// The test binary that starts members as processes, which takes a third of the tests' CPU time. `make check` leaves it to `make test`.
+const WITH_PROCESSES: &str = "node-it";
+
+/// Together, these take over half of the other tests' time. `make check` leaves them to `make test` too.
 const LONG: &str = "golden::apply_is_unchanged random::replicas_stay_equal key_pairs_per_cluster_are_limited cluster_queue_is_bounded
     oldest_events_are_pruned healing::random_failures overlap::overlapping_requests draining::rolling_restart draining::drain_under_load
-    polling::change_storm polling::only_the_owner keystone_outage_serves compatibility::released_
-    secrets::a_planted_secret bad_input::bad_bodies_on_every_route life_cycles:: five_hundred_nodes";
+    polling::change_storm polling::only_the_owner keystone_outage_serves bad_input::bad_bodies_on_every_route life_cycles::
+    five_hundred_nodes healing::a_failed_replacement healing::a_cancelled_healing native::a_lost_write_at_any_point";
 
 pub(crate) fn check() -> Result<()> {
     let steps = Steps::new();
     side_by_side(|| lint::rust(&steps).and_then(|()| build_tests(&steps)), || lint::scripts(&steps))?;
     steps.run("tests", || {
-        LONG.split_whitespace().for_each(|name| say!("SKIPPED: {name} takes long; `make test` runs it"));
+        LONG.split_whitespace().chain([WITH_PROCESSES]).for_each(|name| say!("SKIPPED: {name} takes long; `make test` runs it"));
         let skips: Vec<_> = LONG.split_whitespace().flat_map(|name| ["--skip", name]).collect();
-        rust_tests(|_| true, &vec![("JEROBOAM_TEST_DOCKER", "none".to_owned())], &skips)
+        rust_tests(|target| target != WITH_PROCESSES, &vec![("JEROBOAM_TEST_DOCKER", "none".to_owned())], &skips)
     })?;
     steps.summarize("check")
 }
