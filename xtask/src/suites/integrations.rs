@@ -107,10 +107,13 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     drop(cloud);
 
     require_test_cloud()?;
-    let (previous, mut _cloud) = (cargo::previous("a3c8d5e")?, Cleanup::default());
-    steps.run("a cloud whose servers boot", || test_cloud_up().map(|started| _cloud = started))?;
+    let (previous, mut cloud) = (cargo::previous("a3c8d5e")?, Cleanup::default());
+    steps.run("a cloud whose servers boot", || test_cloud_up().map(|started| cloud = started))?;
     steps.run("the test cloud's own checks", || on_test_cloud(&["in", "python", "scripts/machines/check.py"]))?;
     on_test_cloud(&["in", "env", &format!("JEROBOAM_PREVIOUS={previous}"), "python", "tests/machines/run.py"])?;
+    // A campaign leaves images and templates under names that the next one would use.
+    drop(cloud);
+    let _cloud = test_cloud_up()?;
     on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/run.py"])?;
     steps.summarize("openstack")
 }
