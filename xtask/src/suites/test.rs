@@ -46,14 +46,12 @@ pub(crate) fn test() -> Result<()> {
     let steps = Steps::new();
     let (_keystone, variables) = lint_and_build(&steps)?;
     let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
-    let in_real_time = || {
-        steps.run("tests", || rust_tests(|_| true, &variables, &[]))?;
-        examples_and_manual(&steps)?;
-        steps.run("chaos: failover, durability, real containers", || {
-            chaos(&program("jeroboam"), &variables, &[&["quick"], &campaigns[..]].concat())
-        })
-    };
-    side_by_side(in_real_time, || simulations(&steps, 20))?;
+    steps.run("tests", || rust_tests(|_| true, &variables, &[]))?;
+    examples_and_manual(&steps)?;
+    simulations(&steps, 20)?;
+    steps.run("chaos: failover, durability, real containers", || {
+        chaos(&program("jeroboam"), &variables, &[&["quick"], &campaigns[..]].concat())
+    })?;
     steps.summarize("test")
 }
 
@@ -175,11 +173,10 @@ fn examples_and_manual(steps: &Steps) -> Result<()> {
     steps.run("the manual: links and quickstart", || docs::check(&[]))
 }
 
-/// They run in virtual time, so they can take the time that other steps leave idle.
 fn simulations(steps: &Steps, seeds: u32) -> Result<()> {
     [("whole", "the whole product", seeds), ("power", "power loss", 5 * seeds)].into_iter().try_for_each(|(kind, subject, seeds)| {
         let (simulate, range) = (program("simulate"), format!("0..{seeds}"));
-        steps.run(&format!("simulation: {seeds} seeds of {subject}"), || cmd!("nice -n 19 {simulate} {kind} --seeds {range}").run())
+        steps.run(&format!("simulation: {seeds} seeds of {subject}"), || cmd!("{simulate} {kind} --seeds {range}").run())
     })
 }
 
