@@ -11,7 +11,6 @@ use std::{
         Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
-    time::Instant,
 };
 
 use tests::sim::{self, Plan};
@@ -39,6 +38,9 @@ fn usage() -> ExitCode {
 }
 
 fn one(scenario: &str, seed: u64) -> ExitCode {
+    // h2 expires reset streams by the standard library's clock, so a stalled process would send other frames. This crate replaces that
+    // clock in the whole program: it shows the simulated time inside a host, and stands still outside.
+    let _clocks = mad_turmoil::time::SimClocksGuard::init();
     if std::env::var_os("RUST_LOG").is_some() {
         tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env()).with_writer(std::io::stderr).init();
     }
@@ -74,7 +76,6 @@ fn one(scenario: &str, seed: u64) -> ExitCode {
 fn many(scenario: &str, first: u64, end: u64) -> ExitCode {
     let next = AtomicU64::new(first);
     let failures: Mutex<Vec<String>> = Mutex::default();
-    let began = Instant::now();
     let workers = std::thread::available_parallelism().map_or(2, usize::from);
     std::thread::scope(|scope| {
         for _ in 0..workers {
@@ -96,7 +97,7 @@ fn many(scenario: &str, first: u64, end: u64) -> ExitCode {
     for failure in &failures {
         println!("{failure}");
     }
-    println!("simulation {scenario}: {} seeds passed, {failed} failed, {:.1} s", all - failed, began.elapsed().as_secs_f64());
+    println!("simulation {scenario}: {} seeds passed, {failed} failed", all - failed);
     if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
