@@ -43,6 +43,7 @@ use crate::{
     error::Error,
     mark::Mark,
     observed::{ObservedNode, Provisioned, TaggedResource},
+    trust::Token,
 };
 
 /// Creates, updates and deletes cluster endpoints. The [module documentation](self) has the contract.
@@ -80,6 +81,22 @@ pub trait Provisioner: Send + Sync {
 
     /// Deletes the cluster, including its containers.
     async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error>;
+
+    /// Describes the user's data that a finished deletion has left in the backend. Timeout: [`limit::LOOK`](crate::limit::LOOK).
+    async fn kept(&self, _cluster: &DesiredCluster) -> Option<String> {
+        None
+    }
+
+    /// Returns whether [`Self::repair`] does anything.
+    fn repairs(&self) -> bool {
+        false
+    }
+
+    /// Restores the settings of an idle cluster that were changed in the backend, and describes each result. It creates and deletes no
+    /// node, and a late call is harmless. Timeout: [`limit::LOOK`](crate::limit::LOOK).
+    async fn repair(&self, _cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
+        Ok(Vec::new())
+    }
 
     /// Lists the states of the backend in which changes of the cluster would fail or do harm. There are none while a change is running.
     /// Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
@@ -136,12 +153,18 @@ pub trait Provisioner: Send + Sync {
         unsupported(cluster, "replace credentials")
     }
 
+    /// Returns a token of the driver's own user, if that user is to be the trustor of the cluster's next trust. Such a trust cannot act
+    /// as the requester, so this is the provisioner's only use of that user's token.
+    async fn trustor(&self, _mark: &Mark, _cluster: &DesiredCluster, _requester: &str) -> Result<Option<Token>, Error> {
+        Ok(None)
+    }
+
     /// Passes the cluster's trust to its nodes, replacing the previous one.
     async fn install_trust(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         unsupported(cluster, "pass a trust to its nodes")
     }
 
-    /// Responds to a booting node, as the owner in `epoch`. It makes no call to the cloud.
+    /// Responds to a node that boots or follows a CA rotation, as the owner in `epoch`. It makes no call to the cloud.
     async fn join(&self, _epoch: u64, cluster: &DesiredCluster, _request: &JoinRequest) -> Result<JoinResponse, Error> {
         unsupported(cluster, "respond to booting nodes")
     }

@@ -1,7 +1,8 @@
 //! Keystone trusts, with which a cluster's nodes call OpenStack on behalf of its user.
 //!
 //! Each cluster has its own trustee user, which the administrator of a dedicated domain creates and deletes. The trust is created with the
-//! requesting user's token. Both steps are idempotent: a trustee is looked up by name, and a trust by trustor, trustee and roles.
+//! requesting user's token, or with that of a driver's user. Both steps can be repeated: a trustee is looked up by name, and takes all its
+//! trusts with it when it is deleted.
 
 use std::{fmt, future::Future, sync::Arc, time::Duration};
 
@@ -10,6 +11,9 @@ use model::command::DelegatedTrust;
 use openstack::{Credentials, Error as Cause, HttpTransport, Limits, Scope, Secret, Session, Transport, User, trust};
 
 use crate::{caller::CallerTransport, error::Error, limit};
+
+/// A Keystone token.
+pub type Token = Secret;
 
 /// Limits of one request.
 const LIMITS: Limits = Limits { whole: Duration::from_secs(10), connect: Duration::from_secs(5), bytes: 4 << 20 };
@@ -72,8 +76,9 @@ pub trait Trusts: Send + Sync {
     /// Returns Keystone's URL as nodes reach it.
     async fn public_url(&self) -> Result<String, Error>;
 
-    /// Creates the trustee, or adopts it and sets its password, and delegates to it roles of the user who holds `token`.
-    async fn delegate(&self, trustee: &str, password: &str, token: &str) -> Result<DelegatedTrust, Error>;
+    /// Creates the trustee, or adopts it and sets its password, and delegates to it roles of the user who holds `token`. With
+    /// `trustor`, the token of a driver's user, that user delegates them instead, provided that the first one could.
+    async fn delegate(&self, trustee: &str, password: &str, token: &str, trustor: Option<&Token>) -> Result<DelegatedTrust, Error>;
 
     /// Deletes the trustee, and with it its trusts. A missing trustee is not an error.
     async fn revoke(&self, trustee: &str) -> Result<(), Error>;
@@ -143,15 +148,18 @@ impl Trusts for Keystone {
         Ok(listed.unwrap_or_else(|| self.administrator.auth_url().to_owned()))
     }
 
-    async fn delegate(&self, trustee: &str, password: &str, token: &str) -> Result<DelegatedTrust, Error> {
+    async fn delegate(&self, trustee: &str, password: &str, token: &str, trustor: Option<&Token>) -> Result<DelegatedTrust, Error> {
         with_timeout(async {
             let created = self.trustee(trustee, password).await;
             let trustee_user_id = created.map_err(|error| Error::from_openstack("failed to create the cluster's trustee user", &error))?;
-            let trustor = Session::guest(&self.settings.auth_url, Secret::new(token), None, Arc::clone(&self.transport));
+            let session = |token: Secret| Session::guest(&self.settings.auth_url, token, None, Arc::clone(&self.transport));
             let roles: Vec<&str> = self.settings.roles.iter().map(String::as_str).collect();
-            let delegated = trust::delegate(&trustor, trust::Spec { trustee: &trustee_user_id, roles: &roles }).await;
-            let trust_id =
-                delegated.map_err(|error| Error::from_openstack("failed to create a trust with the requesting user's token", &error))?;
+            let (requester, spec) = (session(Secret::new(token)), trust::Spec { trustee: &trustee_user_id, roles: &roles });
+            let (delegated, user) = match trustor {
+                Some(trustor) => (trust::delegate_for(&session(trustor.clone()), &requester, spec).await, "from the driver's user"),
+                None => (trust::delegate(&requester, spec).await, "with the requesting user's token"),
+            };
+            let trust_id = delegated.map_err(|error| Error::from_openstack(&format!("failed to create a trust {user}"), &error))?;
             Ok(DelegatedTrust { trustee_user_id, trust_id })
         })
         .await

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     Error, audit,
+    autoscaler::AutoscalerServer,
     backup::{Backups, Scheduler},
     components::Components,
     config::{self, Config},
@@ -37,6 +38,7 @@ pub struct Running {
     pub(crate) conductor: Task,
     fatal_reason: watch::Receiver<Option<String>>,
     pub(crate) serve: Task,
+    pub(crate) autoscaler: Task,
     pub(crate) control_socket: Task,
     pub(crate) backups: Task,
     pub(crate) registration: Task,
@@ -117,11 +119,12 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let identity = identity::identity(&config, &platform)?;
     let policy = identity::rules(config.api.policy.as_deref())?;
     policy.warnings().iter().for_each(|warning| tracing::warn!("api.policy: {warning}"));
-    let Components { lookups, registry, key_store, tls, tracer, exporter } = Components::load(&config, &platform)?;
+    let Components { lookups, registry, key_store, tls, autoscaler_tls, tracer, exporter } = Components::load(&config, &platform)?;
     let (keyring, keys) = encryption::keys(&config).await?;
     require_key_for_trusts(&config, keyring.as_ref())?;
     let listen = platform.network.listen(&config.api.listen).await;
     let listener = listen.map_err(address_error(&config.api.listen, "api.listen"))?;
+    let autoscaler = AutoscalerServer::bind(&config, &platform, autoscaler_tls).await?;
     let started = membership::start(&config, &platform).await?;
     model::fault_point!("node::boot::entered");
     let handle = started.member.handle();
@@ -153,6 +156,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let traces = Task::start(&platform, ("trace exporter", &fatal), export);
     let reload_jobs = [
         config.api.tls.as_ref().zip(tls.clone()).map(|(settings, tls)| tls.reload_job(settings.reload)),
+        autoscaler.as_ref().map(AutoscalerServer::reload_job),
         started.certificate.map(|certificate| certificate.into_reload_job(handle.cluster(), handle.member(), config.peer.tls_reload)),
         started.discovery.as_ref().map(|discovery| discovery.reload_job(config.peer.tls_reload)),
         keyring.and_then(|keyring| encryption::reload_job(&config, keyring, handle.clone())),
@@ -175,6 +179,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
         fatal_reason,
         traces,
         serve: Task::start(&platform, ("REST listener", &fatal), |stop| serve.run(stop, limit)),
+        autoscaler: Task::start(&platform, ("autoscaler listener", &fatal), |stop| AutoscalerServer::run(autoscaler, handle.clone(), stop)),
         control_socket: Task::start(&platform, ("control socket", &fatal), |stop| control_socket.run(handler, backups, stop)),
         backups: Task::start(&platform, ("backup schedule", &fatal), |stop| Scheduler::run(scheduler, stop)),
         discovery: Task::start(&platform, ("discovery", &fatal), |stop| discovery::run(started.discovery, stop)),

@@ -14,7 +14,7 @@ use traces::Tracer;
 use uuid::Uuid;
 
 use crate::{
-    Error, audit, barbican,
+    Error, audit, autoscaler, barbican,
     certificates::PeerCertificate,
     config::{self, Config},
     discovery, identity,
@@ -28,6 +28,7 @@ pub(crate) struct Components {
     pub(crate) registry: Registry,
     pub(crate) key_store: Option<Arc<KeyStore>>,
     pub(crate) tls: Option<Arc<Tls>>,
+    pub(crate) autoscaler_tls: Option<Arc<Tls>>,
     pub(crate) tracer: Tracer,
     pub(crate) exporter: Option<Exporter>,
 }
@@ -40,11 +41,12 @@ impl Components {
         let registry = Registry::standard(&config.drivers).map_err(|error| config::Error(error.to_string()))?;
         let key_store = barbican::key_store(config)?;
         let tls = config.api.tls.as_ref().map(|tls| Tls::load(&tls.certificate, &tls.key)).transpose()?;
+        let autoscaler_tls = config.autoscaler.as_ref().map(autoscaler::load_tls).transpose()?;
         let (tracer, exporter) = otlp::tracer(config.tracing.as_ref(), platform)?;
         // These two are built again later: the sinks once the group is known, and the session by a start only.
         audit::sinks(&config.audit, &config.member.name, Uuid::nil())?;
         config.keystone.as_ref().map(identity::session).transpose()?;
-        Ok(Self { lookups, registry, key_store, tls, tracer, exporter })
+        Ok(Self { lookups, registry, key_store, tls, autoscaler_tls, tracer, exporter })
     }
 }
 

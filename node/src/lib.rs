@@ -7,6 +7,7 @@
 //! * [`certificates`], `encryption` and `barbican` load certificates and master keys; `reload` polls them for changes.
 //! * `membership` restarts, creates or joins the Raft group; `discovery` does so from DNS names, without tokens.
 //! * `import` migrates from Magnum.
+//! * `autoscaler` serves the cluster autoscalers of the driver `openstack`.
 //! * `backup` writes backups, on request and on a schedule.
 //! * `doctor` runs preflight checks. `diagnostics` writes reports and reloads the configuration, on the signals of `signals`.
 //!
@@ -16,6 +17,7 @@
 //! * Every failure ends the process with a one-line message and an exit status ([`Error`]).
 
 mod audit;
+mod autoscaler;
 mod backup;
 mod barbican;
 pub mod boot;

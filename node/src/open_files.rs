@@ -14,6 +14,18 @@ pub(crate) fn fit(config: &mut Config) {
         tracing::warn!(%error, "failed to raise the limit of open files");
     }
     let Some(limit) = getrlimit(Resource::Nofile).current.and_then(|limit| usize::try_from(limit).ok()) else { return };
+    // Autoscalers get at most a quarter.
+    let limit = limit
+        - config.autoscaler.as_mut().map_or(0, |autoscaler| {
+            if autoscaler.connections > limit / 4 {
+                tracing::warn!(
+                    limit,
+                    "the limit of open files allows fewer than autoscaler.connections; raise it (LimitNOFILE=, ulimit -n)"
+                );
+                autoscaler.connections = limit / 4;
+            }
+            autoscaler.connections
+        });
     let wanted = (config.api.connections, config.raft.max_connections);
     let (api, peers) = share(limit, wanted);
     if (api, peers) != wanted {

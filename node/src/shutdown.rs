@@ -19,11 +19,25 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Stops all components.
 pub(crate) async fn stop(running: Running, limits: config::Stop) {
     let started = Instant::now();
-    let Running { member, app, conductor, serve, control_socket, backups, registration, discovery, reload, record_keeper, traces, .. } =
-        running;
+    let Running {
+        member,
+        app,
+        conductor,
+        serve,
+        autoscaler,
+        control_socket,
+        backups,
+        registration,
+        discovery,
+        reload,
+        record_keeper,
+        traces,
+        ..
+    } = running;
     app.stop();
     registration.stop(GRACE).await;
     discovery.stop(GRACE).await;
+    autoscaler.stop(GRACE).await;
     reload.stop(GRACE).await;
     backups.stop(GRACE).await;
     sleep(limits.readiness_delay).await;

@@ -1,6 +1,4 @@
-//! TLS for the REST API, with a certificate that can be reloaded at run time ([`crate::reload`]).
-//!
-//! It offers TLS 1.2 and 1.3 with HTTP/1.1. Clients authenticate with tokens, so no client certificate is requested.
+//! TLS 1.2 and 1.3 for a listener, with a certificate that can be reloaded at run time ([`crate::reload`]).
 
 use std::{
     path::{Path, PathBuf},
@@ -11,6 +9,7 @@ use std::{
 use rustls::{
     ServerConfig,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    server::{NoClientAuth, danger::ClientCertVerifier},
 };
 use tokio_rustls::TlsAcceptor;
 
@@ -20,9 +19,19 @@ use crate::{
     reload::ReloadJob,
 };
 
-/// The REST API's current TLS configuration.
+/// The parts of a listener's TLS that never change.
+#[derive(Debug)]
+pub(crate) struct Profile {
+    /// The certificate's name in messages.
+    pub(crate) name: &'static str,
+    pub(crate) protocol: &'static [u8],
+    pub(crate) clients: Arc<dyn ClientCertVerifier>,
+}
+
+/// A listener's current TLS configuration.
 #[derive(Debug)]
 pub(crate) struct Tls {
+    profile: Profile,
     certificate: PathBuf,
     key: PathBuf,
     config: RwLock<Arc<ServerConfig>>,
@@ -30,20 +39,25 @@ pub(crate) struct Tls {
 }
 
 impl Tls {
-    /// Reads both files.
+    /// Reads both files for the REST API, whose clients authenticate with tokens.
     ///
     /// # Errors
     /// Fails if a file is missing, or the key does not match the certificate.
     pub(crate) fn load(certificate: &Path, key: &Path) -> Result<Arc<Self>, Error> {
-        let (config, validity) = read(certificate, key)?;
+        Self::load_for(Profile { name: "API certificate", protocol: b"http/1.1", clients: Arc::new(NoClientAuth) }, certificate, key)
+    }
+
+    /// As [`Self::load`], for another listener.
+    pub(crate) fn load_for(profile: Profile, certificate: &Path, key: &Path) -> Result<Arc<Self>, Error> {
+        let (config, validity) = read(&profile, certificate, key)?;
         let (config, validity) = (RwLock::new(config), ValidityInUse::new(certificate, validity));
-        Ok(Arc::new(Self { certificate: certificate.to_owned(), key: key.to_owned(), config, validity }))
+        Ok(Arc::new(Self { profile, certificate: certificate.to_owned(), key: key.to_owned(), config, validity }))
     }
 
     /// Returns the job that reloads both files for new connections.
     pub(crate) fn reload_job(self: Arc<Self>, interval: Duration) -> ReloadJob {
-        ReloadJob::new("API certificate", vec![self.certificate.clone(), self.key.clone()], interval, move || {
-            let (config, validity) = read(&self.certificate, &self.key)?;
+        ReloadJob::new(self.profile.name, vec![self.certificate.clone(), self.key.clone()], interval, move || {
+            let (config, validity) = read(&self.profile, &self.certificate, &self.key)?;
             self.validity.check_replacement(&self.certificate, validity)?;
             let tls = Arc::clone(&self);
             Ok(move || {
@@ -59,7 +73,7 @@ impl Tls {
     }
 }
 
-fn read(certificate: &Path, key: &Path) -> Result<(Arc<ServerConfig>, Validity), Error> {
+fn read(profile: &Profile, certificate: &Path, key: &Path) -> Result<(Arc<ServerConfig>, Validity), Error> {
     let invalid = |path: &Path, reason: &dyn std::fmt::Display| Error::Certificates(format!("{}: {reason}", path.display()));
     let pem = read_certificates(certificate)?;
     let chain: Vec<CertificateDer<'static>> =
@@ -71,10 +85,10 @@ fn read(certificate: &Path, key: &Path) -> Result<(Arc<ServerConfig>, Validity),
     let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let mut config = builder
         .map_err(|error| invalid(certificate, &error))?
-        .with_no_client_auth()
+        .with_client_cert_verifier(Arc::clone(&profile.clients))
         .with_single_cert(chain, secret)
         .map_err(|error| invalid(certificate, &error))?;
-    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    config.alpn_protocols = vec![profile.protocol.to_vec()];
     Ok((Arc::new(config), validity))
 }
 

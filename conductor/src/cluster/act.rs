@@ -27,7 +27,7 @@ pub(crate) async fn call(
     desired: &DesiredCluster,
 ) -> Result<Effect, Error> {
     match step {
-        DELEGATE => trust::delegate(shared, job).await,
+        DELEGATE => trust::delegate(shared, job, mark, desired).await,
         RETURN => trust::revoke(shared, job, kind == Kind::ClusterDelete).await,
         _ => {
             let trust = match job.cluster_secrets.as_ref().filter(|_| passes_trust(kind)) {
@@ -48,10 +48,11 @@ async fn provision(shared: &Shared, (kind, job): (Kind, &Job), mark: &Mark, desi
     }
     match kind {
         Kind::ClusterCreate => provisioned_effect(provisioner.create(mark, desired).await?),
-        Kind::ClusterDelete => Ok(to_effect(match provisioner.delete(mark, desired).await? {
-            Progress::Done(()) if !deposit::delete_keys(shared, desired.id).await? => SOON,
-            progress => progress,
-        })),
+        Kind::ClusterDelete => match provisioner.delete(mark, desired).await? {
+            Progress::Done(()) if !deposit::delete_keys(shared, desired.id).await? => Ok(to_effect(SOON)),
+            Progress::Done(()) => Ok(Effect { reason: provisioner.kept(desired).await, ..Effect::default() }),
+            progress => Ok(to_effect(progress)),
+        },
         Kind::ClusterCredentials if desired.trust.is_some() => Ok(to_effect(provisioner.install_trust(mark, desired).await?)),
         // CAs left behind by a failed rotation are excluded.
         Kind::ClusterCredentials => {

@@ -3,7 +3,7 @@
 //! The log records which trustees may exist and they are found by name, so any later owner can continue. Secrets are decrypted for one call
 //! only.
 
-use drivers::{Error, Registry, Trust};
+use drivers::{DesiredCluster, Error, Mark, Registry, Trust};
 use model::cluster_secrets::{
     ClusterSecrets, Encrypted,
     trust::{PASSWORD, TOKEN, trustee},
@@ -12,8 +12,8 @@ use secrets::{DataKey, Keyring, Secret, Wrapped};
 
 use crate::{cluster::job::Job, reconcile::effect::Effect, shared::Shared};
 
-/// Creates a trust for the cluster with the requester's token.
-pub(super) async fn delegate(shared: &Shared, job: &Job) -> Result<Effect, Error> {
+/// Creates a trust for the cluster with the requester's token, or with the one that the provisioner puts in its place.
+pub(super) async fn delegate(shared: &Shared, job: &Job, mark: &Mark, desired: &DesiredCluster) -> Result<Effect, Error> {
     let (Some(cluster_secrets), Some(trustor)) = (&job.cluster_secrets, &job.trustor) else {
         return Err(Error::Refused("cannot create a Keystone trust: the requester's token is no longer stored".to_owned()));
     };
@@ -23,7 +23,8 @@ pub(super) async fn delegate(shared: &Shared, job: &Job) -> Result<Effect, Error
         decrypt_field(keyring, cluster_secrets, PASSWORD, &trustor.password)?,
     );
     let name = trustee(cluster_secrets.cluster, cluster_secrets.next_turn());
-    let delegated = shared.registry.trusts()?.delegate(&name, text(&password), text(&token)).await?;
+    let own = shared.registry.provisioner(desired)?.trustor(mark, desired, text(&token)).await?;
+    let delegated = shared.registry.trusts()?.delegate(&name, text(&password), text(&token), own.as_ref()).await?;
     Ok(Effect { delegated: Some(delegated), ..Effect::default() })
 }
 

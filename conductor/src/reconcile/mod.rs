@@ -13,7 +13,7 @@
 //! continues from the recorded intent.
 //!
 //! Reading order: `next`, `in_doubt`, `retry`, `poll_schedule`, `cluster_view`, `step`, `worker`, `poller`, `poll`, `baseline`, `healer`,
-//! `report`, `startup_throttle`, `poll_limiter`, `watches`, `supervisor`.
+//! `repairer`, `report`, `startup_throttle`, `poll_limiter`, `watches`, `supervisor`.
 
 pub mod next;
 
@@ -42,6 +42,8 @@ pub(crate) mod poll;
 pub(crate) mod baseline;
 
 pub(crate) mod healer;
+
+pub(crate) mod repairer;
 
 pub(crate) mod report;
 

@@ -20,6 +20,7 @@ use crate::{
         healer::Healer,
         poll,
         poll_schedule::{PollOutcome, PollSchedule},
+        repairer::Repairer,
         report::Reports,
         watches::{Watches, Watching},
         worker_handle::WorkerHandle,
@@ -43,6 +44,7 @@ pub(crate) struct Poller {
     cluster: ClusterId,
     handle: Arc<WorkerHandle>,
     schedule: PollSchedule,
+    repairer: Repairer,
     /// Dropped by every wake-up.
     baseline: Option<Baseline>,
     /// Keeps the cluster's engine watched.
@@ -57,7 +59,20 @@ impl Poller {
     pub(crate) fn new(shared: Arc<Shared>, reports: Reports, watches: Arc<Watches>, cluster: ClusterId, handle: Arc<WorkerHandle>) -> Self {
         let (least, most) = shared.settings.looks;
         let schedule = PollSchedule::new(Instant::now(), least, most);
-        Self { shared, reports, watches, cluster, handle, schedule, baseline: None, watching: None, inherited: true, polled_for: None }
+        let repairer = Repairer::default();
+        Self {
+            shared,
+            reports,
+            watches,
+            cluster,
+            handle,
+            schedule,
+            repairer,
+            baseline: None,
+            watching: None,
+            inherited: true,
+            polled_for: None,
+        }
     }
 
     /// Returns the time of the next poll.
@@ -122,17 +137,34 @@ impl Poller {
         if !self.schedule.accepts(seen.timed_out()) {
             return Ok(true);
         }
+        self.compare(cluster_view, &seen, baseline, busy, healer).await?;
+        if busy.is_none() && cluster_view.cluster.operation.is_none() {
+            self.repairer.run(&self.shared, &cluster_view.desired, self.handle.epoch, seen.healthy()).await?;
+        }
+        Ok(true)
+    }
+
+    /// Compares a poll with the records, or with the last poll that agreed with them.
+    async fn compare(
+        &mut self,
+        cluster_view: &ClusterView,
+        seen: &poll::PollResult,
+        baseline: Option<Baseline>,
+        busy: Option<&(dyn Fn(Subject) -> bool + Sync)>,
+        healer: &mut Healer,
+    ) -> Result<(), TaskError> {
         let unchanged = if seen.healthy() { PollOutcome::Unchanged } else { PollOutcome::Unhealthy };
         if let Some(baseline) = baseline.filter(|baseline| baseline.matches(seen.digest())) {
             self.baseline = baseline.after_poll();
             self.finish(unchanged);
-            return Ok(true);
+            return Ok(());
         }
-        let suspects = caller("sweep").makes(poll::remove_orphans(&self.shared, cluster_view, self.handle.epoch, &seen)).await?;
+        let caller = self.shared.caller(self.cluster, self.handle.epoch, "sweep");
+        let suspects = caller.makes(poll::remove_orphans(&self.shared, cluster_view, self.handle.epoch, seen)).await?;
         let view: SharedView = self.shared.view().await?;
-        let Some(cluster) = model::cluster::query::by_id(&*view, self.cluster)? else { return Ok(true) };
-        healer.down = poll::unready_nodes(&seen).filter(|_| cluster_view.cluster.operation.is_none());
-        let changes = poll::diff(&view, &cluster, self.handle.epoch, &seen, &|subject| busy.is_some_and(|busy| busy(subject)))?;
+        let Some(cluster) = model::cluster::query::by_id(&*view, self.cluster)? else { return Ok(()) };
+        healer.down = poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none());
+        let changes = poll::diff(&view, &cluster, self.handle.epoch, seen, &|subject| busy.is_some_and(|busy| busy(subject)))?;
         self.finish(if changes.is_some() { PollOutcome::Changed } else { unchanged });
         if let Some(changes) = changes {
             self.reports.submit(changes).await;
@@ -142,7 +174,7 @@ impl Poller {
         if seen.has_nodes() {
             self.ask_about_masters(cluster_view, healer).await;
         }
-        Ok(true)
+        Ok(())
     }
 
     fn finish(&mut self, outcome: PollOutcome) {

@@ -377,7 +377,10 @@ impl Step {
         let needs_observation = self.operation.kind() == Kind::ClusterCreate || self.operation.kind().updates();
         // Trusts are revoked in a last step, after everything else.
         let last = !self.plan.followed && (!self.operation.returns || self.plan.name == cluster::decide::RETURN);
-        let mut end = self.end(StepOutcome::Done, effect.reason.clone(), (last && !needs_observation).then_some(State::Succeeded));
+        // A deletion's note on the data that it has kept must outlast that step.
+        let deletion = self.operation.steps.iter().find(|step| step.name == cluster::decide::DELETE && step.outcome() == StepOutcome::Done);
+        let reason = effect.reason.clone().or_else(|| deletion?.reason.clone());
+        let mut end = self.end(StepOutcome::Done, reason, (last && !needs_observation).then_some(State::Succeeded));
         end.external_id.clone_from(&effect.external_id);
         end.delegated.clone_from(&effect.delegated);
         if effect.seen.is_some() || effect.workload.is_some() || effect.nodes.is_some() {

@@ -242,3 +242,19 @@ async fn container_from_after_the_backup_is_reported_and_kept() {
     sleep(Duration::from_secs(120)).await;
     assert_eq!((rig.outside.containers().len(), rig.metrics.counts().orphans), (2, 1), "the new owner's own orphan is still removed");
 }
+
+#[tokio::test(start_paused = true)]
+async fn drift_is_repaired_hourly_and_soon_after_a_cluster_stops_responding() {
+    let rig = Fixture::new().await;
+    rig.outside.world(|world| world.repairs = Some(0));
+    rig.bay().await;
+    let repairs = || rig.outside.world(|world| world.repairs.unwrap());
+    sleep(Duration::from_secs(3700)).await;
+    let routine = repairs();
+    assert!((1..=2).contains(&routine), "{routine}");
+    for _ in 0..100 {
+        rig.outside.script("look", ScriptedFault::Fails(Error::Timeout("nothing for 10 s".to_owned())));
+    }
+    sleep(Duration::from_secs(300)).await;
+    assert!((2..=5).contains(&(repairs() - routine)), "{}", repairs() - routine);
+}

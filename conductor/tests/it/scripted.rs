@@ -83,6 +83,10 @@ pub(crate) struct World {
     pub(crate) shown: BTreeMap<ClusterId, Option<Access>>,
     /// Keystone trustees by name, each with its trustor's token.
     pub(crate) trustees: BTreeMap<String, String>,
+    /// The note on the data that a deletion leaves.
+    pub(crate) kept: Option<String>,
+    /// The number of repairs; `None` if the provisioner makes none.
+    pub(crate) repairs: Option<u32>,
     /// Trusts passed to nodes, in order.
     pub(crate) told: Vec<Trust>,
     /// Cinder's volumes of containers, each with its status.
@@ -354,6 +358,13 @@ impl Provisioner for ScriptedBackend {
     }
     async fn engine_id(&self) -> Result<Option<String>, Error> {
         Ok(self.world(|world| world.engine_id.clone()))
+    }
+    fn repairs(&self) -> bool {
+        self.world(|world| world.repairs.is_some())
+    }
+    async fn repair(&self, _: &DesiredCluster) -> Result<Vec<String>, Error> {
+        self.world(|world| world.repairs = world.repairs.map(|count| count + 1));
+        Ok(Vec::new())
     }
     async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
         let id = cluster.id;

@@ -31,7 +31,13 @@ impl Trusts for ScriptedBackend {
     async fn public_url(&self) -> Result<String, Error> {
         Ok("http://keystone".to_owned())
     }
-    async fn delegate(&self, trustee: &str, _password: &str, token: &str) -> Result<DelegatedTrust, Error> {
+    async fn delegate(
+        &self,
+        trustee: &str,
+        _password: &str,
+        token: &str,
+        _: Option<&drivers::trust::Token>,
+    ) -> Result<DelegatedTrust, Error> {
         let (name, token) = (trustee.to_owned(), token.to_owned());
         let delegated = DelegatedTrust { trustee_user_id: format!("id of {trustee}"), trust_id: format!("from {token}") };
         self.call("trust.lend", 0, move |world| {
@@ -116,8 +122,10 @@ async fn cluster_outlives_its_creator_and_leaves_no_trustee() {
     let told = rig.outside.world(|world| world.told.clone());
     let told: Vec<_> = told.iter().map(|trust| (trust.trust_id.as_str(), trust.trustee_password.as_str())).collect();
     assert_eq!(told, [("from alice", "password for alice"), ("from bob", "password for bob")]);
+    rig.outside.world(|world| world.kept = Some("kept a volume".to_owned()));
     let operation = delete(&rig, id, false).await;
-    assert_eq!(rig.ended(operation).await.state(), State::Succeeded);
+    let ended = rig.ended(operation).await;
+    assert_eq!((ended.state(), ended.reason.as_deref()), (State::Succeeded, Some("kept a volume")), "revoking the trust ends it");
     assert!(lenders(&rig).is_empty() && rig.cluster(id).await.is_none());
     let made = ["trust.lend", "provision.create"];
     let renewed = ["trust.lend", "entrust", "trust.return"];

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::{
     client::{CONCURRENT, Client},
     ledger::{Change, Entry, InvalidChange, Ledger},
-    plan::{Action, Plan, plan},
+    plan::{Action, Plan, plan, plan_repairs},
     report::{Problem, Report},
     role::{Kind, Role},
     spec::{NodeId, Spec},
@@ -88,6 +88,19 @@ impl<'a> Reconciler<'a> {
             owner.commit(changes).await?;
         }
         Ok(report)
+    }
+
+    /// Repairs rules, pool members, the router's interface and the targets of floating IPs, and nothing that has an entry. Returns the
+    /// roles that it has repaired, and the problems.
+    pub async fn repair(&self, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Vec<Result<Role, Problem>> {
+        let (actions, problems) = plan_repairs(spec, ledger, &self.client.observe(ledger, false).await, now_ms);
+        let mut results: Vec<_> = problems.into_iter().map(Err).collect();
+        for (serial, action) in actions {
+            let Some(Entry { role, id: Some(id), .. }) = ledger.entry(serial) else { continue };
+            let result = self.client.change(role.kind(), id, &action).await;
+            results.push(result.map(|()| role.clone()).map_err(|error| Problem::of(role, error.to_string())));
+        }
+        results
     }
 
     async fn perform(&self, owner: &impl Owner, spec: Option<&Spec>, entry: &Entry, action: &Action) -> Outcome {

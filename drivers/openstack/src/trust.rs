@@ -117,10 +117,40 @@ async fn find_or_create(session: &Session, token: &Token, spec: Spec<'_>) -> Res
             return Ok(trust.id.clone());
         }
     }
+    create(session, (trustor, project), spec, true).await
+}
+
+/// Creates a trust from the session's user, a service account, on behalf of `requester`, and returns its ID. The trust does not end with
+/// the requester's account, and its tokens are the trustee's, so they cannot act as the service account.
+///
+/// A repetition creates another trust, which is deleted with the trustee; a search would list the trusts of all clusters.
+///
+/// # Errors
+/// 403 unless the requester could have delegated the same roles in the same project. Also fails if a request to Keystone does.
+pub async fn delegate_for(session: &Session, requester: &Session, spec: Spec<'_>) -> Result<String, Error> {
+    let (own, theirs) = (&session.granted().await?.token, &requester.granted().await?.token);
+    let forbidden = |message: String| Err(Error::Refused { service: TARGET.name.to_owned(), status: 403, message });
+    let Some(project) = own.project.as_ref().filter(|own| theirs.project.as_ref().is_some_and(|theirs| theirs.id == own.id)) else {
+        return forbidden("the requester's token is not scoped to the cluster's project".to_owned());
+    };
+    if let Some(role) = spec.roles.iter().find(|role| theirs.roles.iter().all(|held| held.name != **role)) {
+        return forbidden(format!("the requester lacks the role {role}, which the cluster's trust delegates"));
+    }
+    let is_limited = match &theirs.application_credential {
+        Some(credential) => credential.restricted || !may_list(requester).await?,
+        None => theirs.trust.is_some(),
+    };
+    if is_limited {
+        return forbidden("this token may not create trusts; authenticate with a password or single sign-on instead".to_owned());
+    }
+    create(session, (&own.user.id, &project.id), spec, false).await
+}
+
+async fn create(session: &Session, (trustor, project): (&str, &str), spec: Spec<'_>, impersonation: bool) -> Result<String, Error> {
     let roles: Vec<_> = spec.roles.iter().map(|role| json!({ "name": role })).collect();
     let body = json!({ "trust": {
         "trustor_user_id": trustor, "trustee_user_id": spec.trustee, "project_id": project,
-        "impersonation": true, "allow_redelegation": false, "roles": roles,
+        "impersonation": impersonation, "allow_redelegation": false, "roles": roles,
     } });
     session.make::<Trust>(TARGET, "/OS-TRUST/trusts", &body, "trust").await.map(|trust| trust.id)
 }

@@ -78,17 +78,26 @@ addon_release_workloads() {
     grep ":$namespace/$addon\$" <<<"$all" || true
 }
 
-# Keeps the Secret with cloud.conf current. The digest is recorded last, so an interrupted restart is repeated.
-addon_secret() {
-    local conf="$addon_state/cloud.conf" ca=/etc/openstack/ca.crt secret="$addon-cloud-config" digest stored workloads workload
+# Each kind of Secret has two functions. The first writes $conf, and the second adds the other files to $files.
+addon_cloud_config() {
     [ -s /etc/openstack/cloud.conf ] || { echo "this master has no Keystone trust"; return 1; }
     { sed 's|^ca-file=.*|ca-file=/etc/config/ca.crt|' /etc/openstack/cloud.conf; sed -n 's/^config //p' "$folder/addons"; } >"$conf"
+}
+
+addon_cloud_files() { files+=(/etc/openstack/ca.crt); }
+
+# Keeps the Secret with cloud.conf current. The digest is recorded last, so an interrupted restart is repeated.
+addon_secret() {
+    local conf="$addon_state/cloud.conf" secret="$addon-cloud-config" digest stored workloads workload
+    local files=("$conf")
+    "addon_${cloud}_config" || return 1
     digest=$(sha256sum <"$conf" | cut -c -32)
     stored=$(addon_kubectl -n "$namespace" get secret "$secret" --ignore-not-found -o 'jsonpath={.metadata.annotations.digest}') || return 1
     [ "$stored" != "$digest" ] || return 0
+    "addon_${cloud}_files" || return 1
     addon_kubectl create namespace "$namespace" >/dev/null 2>&1
     # Client-side apply would copy the CA bundle into an annotation, which is too small for it.
-    addon_kubectl -n "$namespace" create secret generic "$secret" --from-file "$conf" --from-file "$ca" --dry-run=client -o yaml |
+    addon_kubectl -n "$namespace" create secret generic "$secret" "${files[@]/#/--from-file=}" --dry-run=client -o yaml |
         addon_kubectl apply --server-side --force-conflicts -f - >/dev/null || return 1
     workloads=$(addon_release_workloads -n "$namespace") || return 1
     for workload in $workloads; do

@@ -98,9 +98,13 @@ RestartSec=5
 [Install]
 WantedBy=multi-user.target
 UNIT
+    activate "$name"
+}
+
+activate() {
     systemctl daemon-reload
-    systemctl enable -q "$name"
-    systemctl restart "$name"
+    systemctl enable -q "$1"
+    systemctl restart "$1"
 }
 
 # restart NAME: such a service, if there is one.

@@ -1,6 +1,6 @@
 #!/bin/bash
 # The program in a node's user data. Without arguments, it redeems the node's token for the boot script, and runs that.
-# With SUCCESS or FAILURE and a reason, it reports the result of the boot.
+# With SUCCESS or FAILURE and a reason, it reports the result of the boot. A CA rotation sets JOIN_TOKEN, and also uses POLL and a phase.
 
 folder=/etc/jeroboam
 # A token expires after this many seconds at the latest.
@@ -14,7 +14,7 @@ cat /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt "$folder
 send() {
     local proxy status
     for proxy in '' "$(<"$folder/join.proxy")"; do
-        status=$(printf '{"token": "%s", "claim": "%s", %s}' "$(<"$folder/join.token")" "$(<"$folder/join.claim")" "$1" |
+        status=$(printf '{"token": "%s", "claim": "%s", %s}' "${JOIN_TOKEN:-$(<"$folder/join.token")}" "$(<"$folder/join.claim")" "$1" |
             curl -sS -m 30 --connect-timeout 10 -x "$proxy" --cacert "$folder/join.crt" -H 'Content-Type: application/json' -d @- \
                 -o "$folder/join.response" -w '%{http_code}' "$(<"$folder/join.url")" 2>"$folder/join.error") && echo "$status" && return
     done
@@ -60,4 +60,4 @@ report() {
     return 1
 }
 
-if [ $# = 0 ]; then fetch; else report "$@"; fi
+if [ $# = 0 ]; then fetch; elif [ "$1" = POLL ]; then send "\"reason\": \"$2\""; else report "$@"; fi

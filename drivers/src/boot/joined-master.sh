@@ -11,6 +11,25 @@ follow() {
         while read -r trust; do entrust "$(base64 -d <<<"$trust")"; done
 }
 
+# The autoscaler's client of the members. Its first line changes with the CA and the year, so that the certificate is then replaced.
+addon_grpc_config() {
+    cat >"$conf" <<CONFIG
+#$(date -u +%Y) $(signer "$folder/ca.crt" | sha256sum)
+address: "$(sed -n 's/^grpc //p' "$folder/addons")"
+cert: /etc/config/autoscaler.crt
+key: /etc/config/autoscaler.key
+cacert: /etc/config/ca.crt
+grpc_timeout: 20s
+CONFIG
+}
+
+addon_grpc_files() {
+    rm -f "$folder/autoscaler.crt"
+    certify autoscaler "/CN=autoscaler:$CLUSTER" && is_current "$folder/autoscaler.crt" || return 1
+    vouchers >"$addon_state/ca.crt"
+    files+=("$folder"/autoscaler.{crt,key} "$addon_state/ca.crt")
+}
+
 join_masters() {
     local peer address
     await 1800 "the API server of another master" find_peer
@@ -54,5 +73,5 @@ boot() {
     daemon renewal renew_expiring_certificates
     [ ! -s "$folder/addons" ] || daemon addons keep_addons
     finish_boot
-    upgrade_kubeadm_addons
+    [ "$START" = init ] || upgrade_kubeadm_addons
 }

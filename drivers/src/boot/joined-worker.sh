@@ -2,13 +2,26 @@
 # A worker of the driver `openstack` joins with a short-lived certificate for its own name. The kubelet then requests one for its own key.
 # shellcheck shell=bash disable=SC2154 # common.sh defines $folder
 
+credentials() { echo "client-certificate: $folder/node.crt, client-key: $folder/node.key"; }
+
+# With curl, because starting kubectl for each attempt is costly.
+can_join() {
+    curl -sf -m 5 --noproxy '*' --cacert "$pki/ca.crt" --cert "$folder/node.crt" --key "$folder/node.key" \
+        "https://$(endpoint)/api/v1/namespaces/kube-system/configmaps/kubelet-config"
+}
+
+recertify() {
+    install_ca
+    same_signer || renew_kubelet_certificate "$(endpoint)"
+}
+
 boot() {
     begin_boot
     if [ ! -e "$folder/joined" ]; then
         start_containerd /var/lib/containerd
         clean_up
-        write_kubeconfig "$folder/discovery.conf" "$(endpoint)" "client-certificate: $folder/node.crt, client-key: $folder/node.key"
-        await 1800 "the API server" as_joining_node -n kube-system get configmap kubelet-config
+        write_kubeconfig "$folder/discovery.conf" "$(endpoint)" "$(credentials)"
+        await 1800 "the API server" can_join
         run_kubeadm join --config "$folder/join.yaml"
         touch "$folder/joined"
     fi

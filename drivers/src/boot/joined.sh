@@ -5,6 +5,16 @@
 
 signal() { bash "$folder/join" "$@"; }
 
+server_metadata() { :; }
+
+# These units never change, and systemd loads a new one by itself. A reload takes seconds while the node's pods start.
+activate() {
+    systemctl enable -q --no-reload "$1"
+    systemctl restart --no-block "$1"
+}
+
+is_ready() { kubectl --kubeconfig /etc/kubernetes/kubelet.conf wait --for=condition=Ready "node/$(name)" --timeout=20s; }
+
 begin_boot() {
     check_image
     prepare_host
@@ -14,5 +24,7 @@ begin_boot() {
 
 finish_boot() {
     [ "$POD_NETWORK" != built-in ] || daemon network sync_pod_routes
+    cp "$folder/ca.crt" "$folder/followed.crt"
+    daemon rotation await_rotation
     await 900 "the node's kubelet or pod network" is_ready
 }

@@ -40,7 +40,7 @@ pub(crate) const KUBERNETES: Scripts = Scripts {
 
 const KUBEADM_NODE: &str = concat!(include_str!("kubeadm.sh"), include_str!("kubeadm-network.sh"));
 
-const JOINED_NODE: &str = include_str!("joined.sh");
+const JOINED_NODE: &str = concat!(include_str!("joined.sh"), include_str!("joined-rotation.sh"));
 
 const KUBEADM: Scripts = Scripts {
     master: &[KUBEADM_NODE, include_str!("kubeadm-master.sh"), include_str!("kubeadm-maintenance.sh"), include_str!("addons.sh")],

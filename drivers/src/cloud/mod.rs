@@ -6,6 +6,7 @@ pub(crate) mod capabilities;
 pub(crate) mod kubeadm;
 pub(crate) mod labels;
 pub(crate) mod node_labels;
+pub(crate) mod services;
 pub mod settings;
 pub(crate) mod sweep;
 pub(crate) mod tenants;

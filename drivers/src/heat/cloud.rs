@@ -10,7 +10,7 @@ use model::id::ClusterId;
 use openstack::{HttpResponse, HttpTransport, Limits, Session, Target, cinder, nova, octavia};
 use serde_json::Value;
 
-use crate::{caller::CallerTransport, desired::DesiredCluster, error::Error, heat::Settings};
+use crate::{caller::CallerTransport, cloud::services, desired::DesiredCluster, error::Error, heat::Settings};
 
 /// Limits of one request; Heat is slow.
 const LIMITS: Limits = Limits { whole: Duration::from_secs(20), connect: Duration::from_secs(5), bytes: 8 << 20 };
@@ -65,20 +65,13 @@ impl Cloud {
 
     /// Starts deleting those load balancers and their floating IPs. Returns whether none is left.
     pub(super) async fn delete_service_load_balancers(&self, cluster: ClusterId) -> Result<bool, Error> {
-        let (balancers, cluster) = (self.service_load_balancers(cluster).await?, cluster.to_string());
-        for balancer in &balancers {
-            octavia::remove_of_cluster(&self.session, &cluster, balancer).await.map_err(transport_error)?;
-        }
-        Ok(balancers.is_empty())
+        services::delete_load_balancers(&self.session, cluster).await.map_err(transport_error)
     }
 }
 
 /// Returns the result of a read, or `None` if the cloud lacks the service or the driver's user may not use it.
 pub(super) fn if_accessible<T>(result: Result<T, openstack::Error>) -> Result<Option<T>, Error> {
-    match result {
-        Err(openstack::Error::NoEndpoint { .. } | openstack::Error::Refused { status: 403 | 404, .. }) => Ok(None),
-        result => result.map(Some).map_err(transport_error),
-    }
+    services::optional(result).map_err(transport_error)
 }
 
 /// As [`if_accessible`], and also `None` if there is no route to the service. Heat may have one, and changes then work without the check.

@@ -1,7 +1,6 @@
 //! The requests that the driver `openstack` supports.
 
 use model::{
-    defaults,
     driver::{Capabilities, Setting, Subject},
     ledger::{Inventory, LedgerRow},
     network::{Cidr, ClusterRanges},
@@ -31,9 +30,6 @@ pub(super) fn check(desired: &DesiredCluster, masters: u32) -> Result<(), Error>
     }
     if masters > 1 && !desired.spec.master_lb_enabled {
         return refused("several masters need a load balancer; set master_lb_enabled");
-    }
-    if labels::get(labels, "auto_scaling_enabled").and_then(defaults::boolean) == Some(true) {
-        return refused("driver openstack does not support the label auto_scaling_enabled; use a template with the driver heat");
     }
     resolve::api_port(desired)?;
     labels::docker_volume(desired, None)?;
@@ -109,7 +105,7 @@ impl Capabilities for NativeCapabilities {
     }
 
     fn check_ca_rotation(&self) -> Result<(), String> {
-        Err(format!("driver {NAME} cannot rotate a cluster's CA"))
+        Ok(())
     }
 
     fn check_credential_rotation(&self, has_trust: bool) -> Result<(), String> {

@@ -13,8 +13,8 @@ use model::{
 };
 
 use super::{
-    script,
-    state::{self, Boot, CONFIG, HEAD, MASTERS, Slot, State, Token},
+    rotation, script,
+    state::{self, Boot, CONFIG, Credential, HEAD, MASTERS, Slot, State, Token},
 };
 use crate::{desired::DesiredCluster, error::Error};
 
@@ -23,14 +23,17 @@ const UNCLAIMED: Duration = Duration::from_secs(2 * 3600);
 /// The time for which the node that has redeemed a token can use it.
 pub(super) const LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// The most log entries that the holder of a token can cause. A report of success is always recorded.
-const MAX_WRITES: u32 = 100;
+pub(super) const MAX_WRITES: u32 = 100;
 
 pub(super) async fn respond(epoch: u64, desired: &DesiredCluster, request: &JoinRequest) -> Result<JoinResponse, Error> {
     let (store, name) = (desired.ledger.store()?, format!("{TOKEN_PREFIX}{}", request.token));
     let Some(row) = store.rows(desired.id, &name).await?.into_iter().find(|row| row.name == name) else {
         return Ok(JoinOutcome::Denied.into());
     };
-    let token: Token = state::decode(&row)?;
+    let token = match state::decode(&row)? {
+        Credential::Boot(token) => token,
+        Credential::Rotation(follower) => return rotation::respond(epoch, desired, request, row, follower).await,
+    };
     if !admits(&token, request, store.now_ms()) {
         return Ok(JoinOutcome::Denied.into());
     }

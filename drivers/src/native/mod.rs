@@ -5,8 +5,8 @@
 //! the resources that they imply (`spec`). It is repeated until every new node has booted or failed (`progress`).
 //!
 //! User data holds only a one-time token (`user_data`). The node redeems it at any member for its boot script (`join`, `script`,
-//! `kubeadm`), and reports the result the same way. After that it never contacts the members, and an idle cluster causes no call to the
-//! cloud: Kubernetes tells whether a node is alive.
+//! `kubeadm`), and reports the result the same way. After that it contacts the members only during a CA rotation (`rotation`). A poll
+//! makes no call to the cloud: Kubernetes tells whether a node is alive. [`scaling`] translates for the cluster autoscaler.
 //!
 //! # Invariants
 //! * Only the first master of a cluster in which no master has ever booted starts an empty etcd.
@@ -21,6 +21,8 @@ mod kubeadm;
 mod owner;
 mod progress;
 mod resolve;
+mod rotation;
+pub mod scaling;
 mod script;
 mod settings;
 mod slots;
@@ -35,15 +37,17 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use model::{
     cluster::master::MIN_MASTERS,
+    cluster_secrets::Purpose,
     operation::Kind,
     peer::join::{JoinRequest, JoinResponse},
     template::TemplateSpec,
 };
-use openstack::{HttpTransport, Limits, Rate, Session, Throttle, keystone};
+use openstack::{HttpTransport, Limits, Rate, Session, Throttle, Transport, keystone, nova};
 use tokio::time::Instant;
 
 pub use self::{capabilities::NativeCapabilities, settings::Settings};
 use self::{
+    owner::Owner,
     progress::Verdict,
     resolve::failed,
     step::{Edit, Step},
@@ -53,6 +57,7 @@ use crate::{
     cloud::{
         addresses,
         capabilities::KUBERNETES,
+        services,
         sweep::{SWEEP_TIME, Sweep},
         tenants::Tenants,
     },
@@ -63,13 +68,14 @@ use crate::{
     mark::Mark,
     observed::{ObservedNode, Provisioned, TaggedResource},
     provision::{Pending, Progress, Provisioner},
+    trust::Token,
 };
 
 /// The driver name.
 pub const NAME: &str = "openstack";
 
 /// The most nodes of a cluster. A change of all their slots must fit into one log entry.
-const MAX_NODES: u32 = 1000;
+pub const MAX_NODES: u32 = 1000;
 /// Limits of one request.
 const LIMITS: Limits = Limits { whole: Duration::from_secs(20), connect: Duration::from_secs(5), bytes: 16 << 20 };
 /// The longest time that a request waits for its turn.
@@ -86,6 +92,7 @@ struct Native {
     settings: Settings,
     /// In the driver's own project. All sessions share its throttle.
     session: Session,
+    transport: Arc<dyn Transport>,
     tenants: Tenants<Session>,
     sweep: Sweep<TaggedResource>,
 }
@@ -95,9 +102,10 @@ impl Native {
         let cloud = &settings.cloud;
         let wire = HttpTransport::new(LIMITS, cloud.authorities.as_deref()).map_err(|error| Error::Refused(error.to_string()))?;
         let rate = Rate { per_second: settings.requests_per_second, concurrent: settings.concurrent_requests, max_wait: MAX_WAIT };
-        let transport = Arc::new(Throttle::new(Arc::new(CallerTransport(wire)), rate));
-        let session = Session::new(&cloud.auth_url, cloud.credentials.clone(), transport).at(cloud.interface, cloud.region.clone());
-        Ok(Self { settings, session, tenants: Tenants::default(), sweep: Sweep::default() })
+        let transport: Arc<dyn Transport> = Arc::new(Throttle::new(Arc::new(CallerTransport(wire)), rate));
+        let session =
+            Session::new(&cloud.auth_url, cloud.credentials.clone(), Arc::clone(&transport)).at(cloud.interface, cloud.region.clone());
+        Ok(Self { settings, session, transport, tenants: Tenants::default(), sweep: Sweep::default() })
     }
 
     fn session(&self, project: &str) -> Result<Arc<Session>, Error> {
@@ -119,6 +127,48 @@ impl Native {
             Progress::Done(_) => Progress::Done(()),
             Progress::Working { poll_after } => Progress::Working { poll_after },
         })
+    }
+
+    /// Returns the address of the cluster's API, if the members may connect to it.
+    fn api_address(&self, cluster: &DesiredCluster, state: &state::State) -> Result<String, Error> {
+        let provisioned = require(describe::provisioned(cluster, state))?;
+        self.check_addresses(&provisioned)?;
+        require(provisioned.api_address)
+    }
+
+    /// Stores the public key of a new cluster's key pair, which only its creator can read.
+    async fn store_public_key(&self, mark: &Mark, cluster: &DesiredCluster, creator: &str) -> Result<(), Error> {
+        let (cloud, owner) = (&self.settings.cloud, Owner::load(cluster, mark.epoch, &self.settings).await?);
+        let mut state = owner.state();
+        let Some(name) = cluster.spec.keypair.as_ref().filter(|_| state.config.is_none() && state.head.public_key.is_none()) else {
+            return Ok(());
+        };
+        let session = Session::guest(&cloud.auth_url, Token::new(creator), None, Arc::clone(&self.transport));
+        let key = nova::public_key(&session.at(cloud.interface, cloud.region.clone()), name).await.map_err(failed("the key pair"))?;
+        state.head.public_key = Some(key.ok_or_else(|| Error::Refused(format!("the key pair {name:?} was not found")))?);
+        owner.save(state, None).await.map(drop)
+    }
+
+    async fn rotate_ca(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        let missing = "cannot rotate credentials: driver openstack rotates only the Keystone trust, and trusts are not configured";
+        let new = cluster.authorities.coming(Purpose::Cluster).await?.ok_or_else(|| Error::Refused(missing.to_owned()))?;
+        let (owner, now_ms) = (Owner::load(cluster, mark.epoch, &self.settings).await?, cluster.ledger.store()?.now_ms());
+        let mut state = owner.state();
+        let address = self.api_address(cluster, &state)?;
+        state.advance_rotation(mark.operation.to_string(), rotation::fingerprint(new.certificate_pem()), now_ms)?;
+        state = owner.save(state, None).await?;
+        let silent = state.silent_nodes(now_ms);
+        if let Some(progress) = state.head.rotation.as_mut().filter(|_| !silent.is_empty()) {
+            let notified = tokio::time::timeout(limit::CHANGE, rotation::notify(cluster, &address, silent, now_ms)).await;
+            let error = notified.map_or_else(|_| Some("timed out".to_owned()), |result| result.err().map(|error| error.to_string()));
+            (progress.notified_ms, progress.problem) = (Some(now_ms), error.map(|error| format!("failed to notify a node: {error}")));
+            state = owner.save(state, None).await?;
+        }
+        match state.rotation_verdict(now_ms) {
+            Verdict::Working(_) => Ok(Progress::Working { poll_after: self.settings.cloud.poll }),
+            Verdict::Failed(reason) => Err(Error::Refused(reason)),
+            Verdict::Done => Ok(Progress::Done(())),
+        }
     }
 
     async fn marked(&self, project: String) -> Result<Vec<TaggedResource>, Error> {
@@ -171,8 +221,34 @@ impl Provisioner for Native {
         with_timeout(limit::PROVISION, "respond to one pass over the cluster's resources", call).await
     }
 
-    async fn pending(&self, cluster: &DesiredCluster, _kind: Kind) -> Result<Pending, Error> {
-        let Verdict::Working(description) = owner::read(cluster).await?.verdict() else { return Ok(Pending::default()) };
+    async fn kept(&self, cluster: &DesiredCluster) -> Option<String> {
+        let list = async {
+            let session = self.session(&cluster.project_id)?;
+            services::describe_volumes(&session, cluster.id).await.map_err(failed("Cinder's volumes"))
+        };
+        // A cluster that has never run has none, and its project may be out of reach.
+        owner::read(cluster).await.ok().filter(|state| state.head.initialized)?;
+        let listed = with_timeout(limit::LOOK, "list the volumes", list).await;
+        listed.unwrap_or_else(|error| Some(format!("any persistent volumes were kept, but cannot be named: {error}")))
+    }
+
+    fn repairs(&self) -> bool {
+        true
+    }
+
+    async fn repair(&self, cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
+        let (state, session, id) = (owner::read(cluster).await?, self.session(&cluster.project_id)?, cluster.id.to_string());
+        let Some(spec) = state.config.as_ref().map(|config| spec::of(&state, config)) else { return Ok(Vec::new()) };
+        let (reconciler, now_ms) = (infrastructure::Reconciler::new(&session, &id), cluster.ledger.store()?.now_ms());
+        let repair = Box::pin(async { Ok(reconciler.repair(&spec, &state.ledger, now_ms).await) });
+        let results = with_timeout(limit::LOOK, "respond to a check for drift", repair).await?.into_iter();
+        Ok(results.map(|result| result.map_or_else(|problem| problem.to_string(), |role| format!("repaired the {role}"))).collect())
+    }
+
+    async fn pending(&self, cluster: &DesiredCluster, kind: Kind) -> Result<Pending, Error> {
+        let state = owner::read(cluster).await?;
+        let verdict = if kind == Kind::ClusterRotate { state.rotation_verdict(cluster.ledger.store()?.now_ms()) } else { state.verdict() };
+        let Verdict::Working(description) = verdict else { return Ok(Pending::default()) };
         Ok(Pending { description: Some(description), join_token: None })
     }
 
@@ -208,12 +284,23 @@ impl Provisioner for Native {
         self.edit_nodes(mark, cluster, Edit::Upgrade(to, nodes)).await
     }
 
+    async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
+        Box::pin(self.rotate_ca(mark, cluster)).await
+    }
+
+    async fn trustor(&self, mark: &Mark, cluster: &DesiredCluster, requester: &str) -> Result<Option<Token>, Error> {
+        let call = Box::pin(async {
+            self.store_public_key(mark, cluster, requester).await?;
+            let granted = self.session(&cluster.project_id)?.granted().await;
+            Ok(Some(granted.map_err(failed("a token of the driver's user for the cluster's project"))?.secret.clone()))
+        });
+        with_timeout(limit::CHANGE, "issue a token", call).await
+    }
+
     async fn install_trust(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         let state = owner::read(cluster).await?;
         if let Some(trust) = cluster.trust.as_ref().filter(|_| state.config.as_ref().is_some_and(|config| config.needs_trust)) {
-            let provisioned = require(describe::provisioned(cluster, &state))?;
-            self.check_addresses(&provisioned)?;
-            with_timeout(limit::CHANGE, "store the trust", trust::install(cluster, &require(provisioned.api_address)?, trust)).await?;
+            with_timeout(limit::CHANGE, "store the trust", trust::install(cluster, &self.api_address(cluster, &state)?, trust)).await?;
         }
         Ok(Progress::Done(()))
     }

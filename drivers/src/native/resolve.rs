@@ -16,6 +16,7 @@ use crate::{
         capabilities,
         kubeadm::{self, Options},
         labels::{self, BARE_METAL, LoadBalancer, Placement},
+        services,
     },
     desired::DesiredCluster,
     error::Error,
@@ -35,14 +36,6 @@ pub(super) fn failed(subject: &str) -> impl Fn(openstack::Error) -> Error + '_ {
     }
 }
 
-/// Returns a list; an empty one if the cloud lacks the service, or the driver's user may not use it.
-pub(super) fn optional<T>(list: Result<Vec<T>, openstack::Error>) -> Result<Vec<T>, openstack::Error> {
-    match list {
-        Err(openstack::Error::NoEndpoint { .. } | openstack::Error::Refused { status: 403 | 404, .. }) => Ok(Vec::new()),
-        list => list,
-    }
-}
-
 fn only(kind: &str, ident: &str, ids: impl IntoIterator<Item = String>) -> Result<String, Error> {
     match Vec::from_iter(ids).as_slice() {
         [id] => Ok(id.clone()),
@@ -56,20 +49,25 @@ pub(super) fn api_port(desired: &DesiredCluster) -> Result<u16, Error> {
     port.map_err(|_| Error::Refused("apiserver_port must be at most 65535".to_owned()))
 }
 
-pub(super) async fn config(session: &Session, settings: &Settings, desired: &DesiredCluster) -> Result<Config, Error> {
+/// `known_key` is the creator's SSH key, if it has been read.
+pub(super) async fn config(
+    session: &Session,
+    settings: &Settings,
+    desired: &DesiredCluster,
+    known_key: Option<String>,
+) -> Result<Config, Error> {
     let (spec, template, cloud) = (&desired.spec, &desired.template, &settings.cloud);
     cloud.check_node_authorities(NAME).map_err(Error::Refused)?;
     let external = template.external_network_id.as_deref().unwrap_or(DEFAULT_EXTERNAL_NETWORK);
-    let (networks, zones, network, public_key) = tokio::join!(
-        neutron::external_networks(session, external),
-        cinder::zones(session),
-        network(session, desired),
-        public_key(session, desired)
-    );
+    let (networks, zones, network, public_key) =
+        tokio::join!(neutron::external_networks(session, external), cinder::zones(session), network(session, desired), async {
+            if known_key.is_some() { Ok(known_key) } else { public_key(session, desired).await }
+        });
     let external_network =
         only("external network", external, networks.map_err(failed("the external network"))?.into_iter().map(|found| found.id))?;
-    let (volume_zones, options) = (optional(zones).map_err(failed("Cinder's zones"))?, Options::of(desired)?);
-    let addons = cloud.addons.plan(desired, cloud, &options.pods, &volume_zones)?;
+    let (volume_zones, options) = (services::optional(zones).map_err(failed("Cinder's zones"))?.unwrap_or_default(), Options::of(desired)?);
+    let catalog = cloud.addons.with_external_grpc(settings.autoscaler_address.clone());
+    let addons = catalog.plan(desired, cloud, &options.pods, &volume_zones)?;
     let (api_port, chosen, mut api_sources) = (api_port(desired)?, LoadBalancer::of(&spec.labels)?, labels::allowed_cidrs(&spec.labels)?);
     if !api_sources.is_empty() {
         api_sources.push(cloud.api_cidr.clone());
@@ -94,7 +92,7 @@ pub(super) async fn config(session: &Session, settings: &Settings, desired: &Des
         proxies: [&template.http_proxy, &template.https_proxy, &template.no_proxy].map(|value| value.clone().unwrap_or_default()),
         options: options.with_addons(&addons),
         addons,
-        needs_trust: cloud.addons.calls_cloud(desired, cloud)?,
+        needs_trust: catalog.calls_cloud(desired, cloud)?,
     })
 }
 
@@ -123,7 +121,8 @@ async fn network(session: &Session, desired: &DesiredCluster) -> Result<Network,
     }
 }
 
-/// Key pairs belong to a user, so reading the creator's needs the trust.
+/// Key pairs belong to a user. Without the creator's token, only an impersonating trust, which an earlier release may have created, or
+/// the driver's own user can read one.
 async fn public_key(session: &Session, desired: &DesiredCluster) -> Result<Option<String>, Error> {
     let Some(name) = &desired.spec.keypair else { return Ok(None) };
     let as_user = desired.trust.as_ref().map(|trust| session.with_credentials(trust.credentials()));

@@ -1,6 +1,6 @@
 //! Renders the boot script that a node gets for its token: the shared functions, its settings, and its files and keys.
 
-use certificates::{Client, PrivateKey};
+use certificates::{CertificateAuthority, Client, PrivateKey};
 use model::cluster_secrets::Purpose;
 use secrets::Secret;
 
@@ -52,14 +52,10 @@ pub(super) async fn render(
         let keys: std::collections::BTreeMap<String, String> = serde_json::from_slice(store.secret(desired.id).await?.bytes())
             .map_err(|_| Error::Refused("the keys of the cluster's masters cannot be read".to_owned()))?;
         files.extend(keys.iter().map(|(name, key)| hold(name, key)));
-        files.extend([hold("ca.key", authority.key().pem()), hold("addons", &config.addons.manifest)]);
+        files.push(hold("addons", &config.addons.manifest));
         files.extend([hold("init.yaml", &kubeadm.init(false)?), hold("shared.yaml", &kubeadm.init(true)?)]);
-    } else {
-        let (name, organization) = (format!("system:node:{}", slot.name()), "system:nodes".to_owned());
-        let issued = authority.issue_client(&Client { name, organization, now_ms: store.wall_ms(), valid: LIFETIME });
-        let issued = issued.map_err(|error| Error::Refused(error.to_string()))?;
-        files.extend([hold("node.crt", &issued.certificate_pem), hold("node.key", issued.key.pem())]);
     }
+    files.extend(credentials(&authority, slot, store.wall_ms())?.iter().map(|(name, text)| hold(name, text)));
     let trust = if slot.is_master() && config.needs_trust { store.trust(desired.id).await? } else { None };
     let own = [
         ("CLUSTER", cluster.clone()),
@@ -73,6 +69,17 @@ pub(super) async fn render(
     };
     let functions = if slot.is_master() { boot::JOINED.master } else { boot::JOINED.minion }.concat();
     Ok(format!("{functions}take <<'END'\n{}END\n{}up \"$@\"\n", settings.map(line).collect::<Result<String, _>>()?, files.concat()))
+}
+
+/// Returns the files with which a node gets its certificates: the CA's key for a master, and a short-lived certificate for a worker.
+pub(super) fn credentials(signer: &CertificateAuthority, slot: &Slot, now_ms: u64) -> Result<Vec<(&'static str, String)>, Error> {
+    if slot.is_master() {
+        return Ok(vec![("ca.key", signer.key().pem().to_owned())]);
+    }
+    let (name, organization) = (format!("system:node:{}", slot.name()), "system:nodes".to_owned());
+    let issued = signer.issue_client(&Client { name, organization, now_ms, valid: LIFETIME });
+    let issued = issued.map_err(|error| Error::Refused(error.to_string()))?;
+    Ok(vec![("node.key", issued.key.pem().to_owned()), ("node.crt", issued.certificate_pem)])
 }
 
 fn settings(state: &State, slot: &Slot) -> Result<Vec<(&'static str, String)>, Error> {

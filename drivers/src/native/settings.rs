@@ -11,6 +11,8 @@ pub struct Settings {
     pub cloud: cloud::settings::Settings,
     /// The `https` URL of the route at which nodes redeem their tokens.
     pub join_url: String,
+    /// The `host:port` at which a cluster's autoscaler reaches the members, if they serve it.
+    pub autoscaler_address: Option<String>,
     /// The time from a server's start until its node must have redeemed its token.
     pub boot_timeout: Duration,
     /// The most requests that this member starts per second and service.

@@ -76,6 +76,7 @@ impl State {
             volume: None,
             addresses: Addresses::default(),
             predecessors: Vec::new(),
+            claim: None,
         };
         self.slots.insert(id, slot);
         self.head.settled_ms = None;

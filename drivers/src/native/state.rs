@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use infrastructure::{
     Addresses, Entry, Failure, Ledger, Role, Stage,
-    spec::{Balancer, Network, Node, NodeId, Tier},
+    spec::{Balancer, Flavor, Network, Node, NodeId, Tier},
 };
 use model::ledger::{LedgerRow, TOKEN_PREFIX};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -43,6 +43,57 @@ pub(super) struct Head {
     pub pending: String,
     /// The first problems of the last pass.
     pub problems: Vec<String>,
+    /// The creator's SSH key, from the time that the creator's token could read it until the configuration has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub public_key: Option<String>,
+    /// The last CA rotation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotation: Option<Rotation>,
+    /// The servers that the groups of an autoscaled cluster get, by [`NodeId::group`]. An empty group has no slot that could tell.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub shapes: BTreeMap<String, Shape>,
+}
+
+/// The properties of a group's servers that decide which pods fit.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Shape {
+    pub flavor: Flavor,
+    pub zone: Option<String>,
+}
+
+/// The progress of a CA rotation.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Rotation {
+    pub operation: String,
+    /// The digest of the new CA's certificate.
+    pub ca: String,
+    /// Whether all nodes have trusted both CAs, and are now to use only the new one.
+    pub is_switching: bool,
+    /// The start of the current phase.
+    pub phase_ms: u64,
+    /// The last time that silent nodes were notified, and the error of that.
+    pub notified_ms: Option<u64>,
+    pub problem: Option<String>,
+}
+
+/// A node's part in a CA rotation. The owner's calls only create this record, and the node's requests change it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Follower {
+    pub node: NodeId,
+    /// The operation in which the node has last made a request. The other fields belong to it.
+    pub operation: String,
+    /// The phase that the node has completed.
+    pub followed: String,
+    pub failure: Option<String>,
+    pub writes: u32,
+}
+
+/// A row that a node's secret opens.
+#[derive(Deserialize)]
+#[serde(untagged)]
+pub(super) enum Credential {
+    Boot(Token),
+    Rotation(Follower),
 }
 
 /// The settings that are fixed when the cluster is created.
@@ -106,6 +157,9 @@ pub(super) struct Slot {
     pub addresses: Addresses,
     /// The addresses of a master's earlier servers, which may still be members of etcd.
     pub predecessors: Vec<String>,
+    /// The digest of the secret with which the node has booted. It is the node's token during a CA rotation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claim: Option<String>,
 }
 
 impl Slot {
@@ -149,6 +203,8 @@ pub(super) struct State {
     pub slots: BTreeMap<NodeId, Slot>,
     /// By the digest of the token.
     pub tokens: BTreeMap<String, Token>,
+    /// By [`Slot::claim`].
+    pub followers: BTreeMap<String, Follower>,
     pub ledger: Ledger,
 }
 
@@ -175,7 +231,10 @@ impl State {
                 HEAD => state.head = decode(row)?,
                 CONFIG => state.config = Some(decode(row)?),
                 SLOT => state.slots.extend([decode(row).map(|slot: Slot| (slot.id.clone(), slot))?]),
-                TOKEN_PREFIX => state.tokens.extend([(rest.to_owned(), decode(row)?)]),
+                TOKEN_PREFIX => match decode(row)? {
+                    Credential::Boot(token) => state.tokens.extend([(rest.to_owned(), token)]),
+                    Credential::Rotation(follower) => state.followers.extend([(rest.to_owned(), follower)]),
+                },
                 ENTRY => entries.push(decode(row)?),
                 FAILURE => failures.extend([decode::<(Role, Failure)>(row)?]),
                 _ => return Err(Error::Refused(format!("the ledger's row {} is from a later release; upgrade this member", row.name))),
@@ -191,20 +250,21 @@ impl State {
         let config = self.config.iter().map(|config| (CONFIG.to_owned(), encode(config)));
         let slots = self.slots.iter().map(|(id, slot)| (slot_row(&id.group, id.index), encode(slot)));
         let tokens = self.tokens.iter().map(|(digest, token)| (format!("{TOKEN_PREFIX}{digest}"), encode(token)));
+        let followers = self.followers.iter().map(|(digest, follower)| (format!("{TOKEN_PREFIX}{digest}"), encode(follower)));
         let entries = self.ledger.entries().map(|entry| (format!("{ENTRY}{}", entry.serial), encode(entry)));
         let failures = self.ledger.failures().iter().map(|failure| (format!("{FAILURE}{}", failure.0), encode(&failure)));
-        let rows = [head].into_iter().chain(config).chain(slots).chain(tokens).chain(entries).chain(failures);
+        let rows = [head].into_iter().chain(config).chain(slots).chain(tokens).chain(followers).chain(entries).chain(failures);
         rows.map(|(name, value)| Ok((name, value?))).collect()
     }
 
     /// Brings the slots up to date with the resources and the nodes' reports, and drops the tokens that have served.
     pub(super) fn synchronize(&mut self) {
-        let Self { head, slots, tokens, ledger, .. } = self;
+        let Self { head, slots, tokens, followers, ledger, .. } = self;
         for slot in slots.values_mut() {
             let id = |role: fn(NodeId) -> Role| ledger.live(&role(slot.id.clone())).and_then(|entry| entry.id.clone());
             let (server, port, volume) = (id(Role::Server), id(Role::Port), id(Role::DataVolume));
             if server != slot.server {
-                (slot.boot, slot.stage, slot.running_ms) = (Boot::Waiting, Stage::Preparing, None);
+                (slot.boot, slot.stage, slot.running_ms, slot.claim) = (Boot::Waiting, Stage::Preparing, None, None);
             }
             if port != slot.port {
                 let former = std::mem::take(&mut slot.addresses).fixed.filter(|_| slot.is_master());
@@ -220,10 +280,12 @@ impl State {
             }
             if slot.boot == Boot::Up {
                 slot.predecessors.clear();
+                slot.claim.clone_from(&token.claim);
                 head.initialized |= slot.is_master();
             }
             slot.boot != Boot::Up
         });
+        followers.retain(|claim, follower| slots.get(&follower.node).is_some_and(|slot| slot.claim.as_ref() == Some(claim)));
     }
 
     pub(super) fn masters(&self) -> impl Iterator<Item = &Slot> {

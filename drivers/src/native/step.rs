@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use infrastructure::{Kind, spec::NodeId};
 use model::{cluster::master::MIN_MASTERS, nodegroup::NodeGroup, template::TemplateSpec};
-use openstack::{Session, nova, octavia};
+use openstack::{Session, nova};
 use secrets::Secret;
 
 use super::{
@@ -12,10 +12,16 @@ use super::{
     owner::Owner,
     progress::Verdict,
     resolve::{self, failed},
-    script, slots, spec,
-    state::{Boot, MASTERS, Machine, Slot, State},
+    scaling, script, slots, spec,
+    state::{Boot, MASTERS, Machine, Shape, Slot, State},
 };
-use crate::{cloud::kubeadm, desired::DesiredCluster, error::Error, mark::Mark, provision::Progress};
+use crate::{
+    cloud::{kubeadm, services},
+    desired::DesiredCluster,
+    error::Error,
+    mark::Mark,
+    provision::Progress,
+};
 
 /// While only boots are awaited, the cloud is read this often.
 const RECHECK_MS: u64 = 30_000;
@@ -64,7 +70,7 @@ impl<'a> Step<'a> {
     pub(super) async fn run(mut self, edit: Edit<'_>) -> Result<Progress<State>, Error> {
         if matches!(edit, Edit::Create) && self.state.config.is_none() {
             capabilities::check(self.desired, model::nodegroup::query::counts(&self.desired.groups).masters)?;
-            self.state.config = Some(resolve::config(self.session, self.settings, self.desired).await?);
+            self.state.config = Some(resolve::config(self.session, self.settings, self.desired, self.state.head.public_key.take()).await?);
             self.keys = Some(script::generate_keys()?);
         }
         self.state.require_config()?;
@@ -86,7 +92,8 @@ impl<'a> Step<'a> {
 
     /// Makes one pass of the cluster's deletion.
     pub(super) async fn delete(mut self) -> Result<Progress<()>, Error> {
-        if self.state.ledger.is_empty() {
+        // The load balancers of services may outlast the ledger's resources.
+        if self.state.ledger.is_empty() && !self.state.head.initialized {
             return Ok(Progress::Done(()));
         }
         self.state.slots.clear();
@@ -98,7 +105,9 @@ impl<'a> Step<'a> {
         let state = self.owner.save(state, None).await?;
         // The cloud controller would create its load balancers again while a server runs.
         let has_servers = state.ledger.entries().any(|entry| entry.role.kind() == Kind::Server && entry.id.is_some());
-        let is_done = !has_servers && delete_service_balancers(self.session, &self.desired.id.to_string()).await? && report.is_settled();
+        let failure = |error| Error::from_openstack("failed to delete the load balancers of services", &error);
+        let is_done =
+            !has_servers && services::delete_load_balancers(self.session, self.desired.id).await.map_err(failure)? && report.is_settled();
         Ok(if is_done {
             Progress::Done(())
         } else {
@@ -157,6 +166,24 @@ impl<'a> Step<'a> {
         for group in &desired.groups {
             let missing = slots::size(group).saturating_sub(self.state.of_group(&slots::prefix(group)).count());
             self.add(group, resolve::image_of(desired, group), missing).await?;
+        }
+        if scaling::is_enabled(&desired.spec) { self.record_shapes().await } else { Ok(()) }
+    }
+
+    async fn record_shapes(&mut self) -> Result<(), Error> {
+        let (desired, mut known) = (self.desired, std::mem::take(&mut self.state.head.shapes));
+        for group in desired.groups.iter().filter(|group| slots::prefix(group) != MASTERS && !group.leaves()) {
+            let (prefix, image) = (slots::prefix(group), resolve::image_of(desired, group));
+            let shape = match known.remove(&prefix) {
+                Some(shape) => shape,
+                None => match resolve::machine(self.session, self.state.require_config()?, desired, group, image).await {
+                    Ok(Machine { node, .. }) => Shape { flavor: node.flavor, zone: node.zone },
+                    // An empty group whose flavor is gone holds up no other.
+                    Err(Error::Refused(_)) => continue,
+                    Err(error) => return Err(error),
+                },
+            };
+            self.state.head.shapes.insert(prefix, shape);
         }
         Ok(())
     }
@@ -225,14 +252,4 @@ impl<'a> Step<'a> {
         let line = log.lines().rfind(|line| line.contains("jeroboam: ")).or_else(|| log.lines().rfind(|line| !line.trim().is_empty()))?;
         Some(line.chars().filter(|character| !character.is_control()).take(300).collect())
     }
-}
-
-/// Starts deleting the load balancers that Kubernetes has created for services and ingresses. Returns whether none is left.
-async fn delete_service_balancers(session: &Session, cluster: &str) -> Result<bool, Error> {
-    let balancers = resolve::optional(octavia::of_cluster(session, cluster).await).map_err(failed("the load balancers of services"))?;
-    for balancer in &balancers {
-        let removal = octavia::remove_of_cluster(session, cluster, balancer).await;
-        removal.map_err(|error| Error::from_openstack("failed to delete a service's load balancer", &error))?;
-    }
-    Ok(balancers.is_empty())
 }

@@ -8,10 +8,11 @@ use crate::boot;
 /// Returns a configuration for cloud-init. JSON is YAML, so no value needs further quoting.
 pub(super) fn render(settings: &Settings, config: &Config, token: &str) -> String {
     let authorities = String::from_utf8_lossy(settings.cloud.node_authorities.as_deref().unwrap_or_default());
-    let [_, https_proxy, _] = &config.proxies;
+    // Every reader of the server sees user data, so a proxy with a password is not used to reach the members.
+    let https_proxy = Some(config.proxies[1].as_str()).filter(|url| !url.contains('@')).unwrap_or_default();
     let files = [
         ("join", boot::JOIN_CLIENT),
-        ("join.url", &settings.join_url),
+        ("join.url", settings.join_url.as_str()),
         ("join.token", token),
         ("join.proxy", https_proxy),
         ("cloud.crt", &authorities),

@@ -26,7 +26,7 @@ fn by_password(user: User, password: &str, scope: Scope) -> Credentials {
 
 impl Cloud {
     /// Returns `None`, and prints SKIPPED, if there is no Keystone.
-    fn find() -> Option<Self> {
+    fn find(test: &str) -> Option<Self> {
         let Ok(url) = std::env::var("JEROBOAM_TEST_KEYSTONE") else {
             println!("SKIPPED: no Keystone (JEROBOAM_TEST_KEYSTONE); `cargo xtask keystone up` starts one");
             return None;
@@ -38,7 +38,7 @@ impl Cloud {
         let user = User::Name { name: "admin".to_owned(), domain: domain.clone() };
         let scope = Scope::ProjectNamed { name: "admin".to_owned(), domain };
         let admin = Session::new(&url, by_password(user, &password, scope), wire.clone());
-        Some(Self { url, wire, admin, word: format!("trusts-{}", std::process::id()) })
+        Some(Self { url, wire, admin, word: format!("{test}-{}", std::process::id()) })
     }
 
     async fn make(&self, kind: &str, mut spec: Value) -> String {
@@ -58,6 +58,20 @@ impl Cloud {
         user
     }
 
+    /// Creates a trustee domain and a project.
+    async fn trusts_and_project(&self) -> (Keystone, String) {
+        let trustees = self.make("domain", json!({ "name": "trustees" })).await;
+        let keeper = self.user("keeper", &trustees, "admin", &format!("domains/{trustees}")).await;
+        let trusts = Keystone::new(Settings {
+            auth_url: self.url.clone(),
+            public_url: Some("http://public:5000/".to_owned()),
+            administrator: by_password(User::Id(keeper), "pw", Scope::Domain(DomainRef::Id(trustees))),
+            roles: vec!["member".to_owned()],
+            authorities: None,
+        });
+        (trusts.unwrap(), self.make("project", json!({ "name": "alpha", "domain_id": "default" })).await)
+    }
+
     fn session(&self, user: &str, password: &str, scope: Scope) -> Session {
         Session::new(&self.url, by_password(User::Id(user.to_owned()), password, scope), self.wire.clone())
     }
@@ -70,36 +84,29 @@ impl Cloud {
 
 #[tokio::test]
 async fn trust_ends_with_its_trustor_and_another_user_renews_it() {
-    let Some(cloud) = Cloud::find() else { return };
-    let trustees = cloud.make("domain", json!({ "name": "trustees" })).await;
-    let keyring = cloud.user("keeper", &trustees, "admin", &format!("domains/{trustees}")).await;
-    let project = cloud.make("project", json!({ "name": "alpha", "domain_id": "default" })).await;
+    let Some(cloud) = Cloud::find("trusts") else { return };
+    let (trusts, project) = cloud.trusts_and_project().await;
     let place = format!("projects/{project}");
     let alice = cloud.user("alice", "default", "member", &place).await;
     let bob = cloud.user("bob", "default", "member", &place).await;
-    let trusts = Keystone::new(Settings {
-        auth_url: cloud.url.clone(),
-        public_url: Some("http://public:5000/".to_owned()),
-        administrator: by_password(User::Id(keyring), "pw", Scope::Domain(DomainRef::Id(trustees))),
-        roles: vec!["member".to_owned()],
-        authorities: None,
-    });
-    let trusts = trusts.unwrap();
     assert_eq!(trusts.public_url().await.unwrap(), "http://public:5000/v3");
 
     let token = cloud.session(&alice, "pw", Scope::Project(project.clone())).granted().await.unwrap();
-    let delegated = trusts.delegate("cluster-0", "one", token.secret.expose()).await.unwrap();
-    assert_eq!(trusts.delegate("cluster-0", "one", token.secret.expose()).await.unwrap(), delegated, "the next owner adopts it");
+    let delegated = trusts.delegate("cluster-0", "one", token.secret.expose(), None).await.unwrap();
+    assert_eq!(trusts.delegate("cluster-0", "one", token.secret.expose(), None).await.unwrap(), delegated, "the next owner adopts it");
     let known = cloud.entrusted(&delegated, "one").await.unwrap();
     assert_eq!((known.token.user.id.as_str(), known.token.project.as_ref().unwrap().id.as_str()), (alice.as_str(), project.as_str()));
     assert!(known.token.roles.iter().all(|role| role.name != "admin"));
 
     cloud.admin.call(Target::KEYSTONE, Method::DELETE, &format!("/users/{alice}"), None).await.unwrap();
     assert!(cloud.entrusted(&delegated, "one").await.is_err());
-    assert!(trusts.delegate("cluster-0", "one", token.secret.expose()).await.unwrap_err().is_final(), "nobody holds her token any more");
+    assert!(
+        trusts.delegate("cluster-0", "one", token.secret.expose(), None).await.unwrap_err().is_final(),
+        "nobody holds her token any more"
+    );
     let session = cloud.session(&bob, "pw", Scope::Project(project));
     let token = session.granted().await.unwrap();
-    let delegated = trusts.delegate("cluster-1", "two", token.secret.expose()).await.unwrap();
+    let delegated = trusts.delegate("cluster-1", "two", token.secret.expose(), None).await.unwrap();
     assert_eq!(cloud.entrusted(&delegated, "two").await.unwrap().token.user.id, bob);
 
     for trustee in ["cluster-0", "cluster-1", "cluster-1"] {
@@ -107,4 +114,34 @@ async fn trust_ends_with_its_trustor_and_another_user_renews_it() {
     }
     let trust = session.ask(Target::KEYSTONE, Method::GET, &format!("/OS-TRUST/trusts/{}", delegated.trust_id), None, &[]).await.unwrap();
     assert_eq!(trust.status.as_u16(), 404, "it goes with its trustee");
+}
+
+#[tokio::test]
+async fn a_trust_of_the_drivers_user_outlives_its_requester_and_gives_no_more_rights() {
+    let Some(cloud) = Cloud::find("service-trusts") else { return };
+    let (trusts, project) = cloud.trusts_and_project().await;
+    let elsewhere = cloud.make("project", json!({ "name": "beta", "domain_id": "default" })).await;
+    let log_in = async |name, role, project: &String| {
+        let user = cloud.user(name, "default", role, &format!("projects/{project}")).await;
+        cloud.session(&user, "pw", Scope::Project(project.clone())).granted().await.unwrap()
+    };
+    let (service, alice) = (log_in("service", "member", &project).await, log_in("alice", "member", &project).await);
+    let delegate =
+        async |trustee, requester: &Granted| trusts.delegate(trustee, "one", requester.secret.expose(), Some(&service.secret)).await;
+    let delegated = delegate("cluster-0", &alice).await.unwrap();
+    cloud.admin.call(Target::KEYSTONE, Method::DELETE, &format!("/users/{}", alice.token.user.id), None).await.unwrap();
+    let known = cloud.entrusted(&delegated, "one").await.unwrap();
+    assert_eq!((&known.token.user.id, &known.token.project.as_ref().unwrap().id), (&delegated.trustee_user_id, &project));
+
+    let (reader, stranger) = (log_in("reader", "reader", &project).await, log_in("stranger", "member", &elsewhere).await);
+    for (trustee, requester, cause) in [
+        ("cluster-1", reader, "lacks the role member"),
+        ("cluster-2", stranger, "not scoped to"),
+        ("cluster-3", known, "may not create trusts"),
+    ] {
+        let error = delegate(trustee, &requester).await.unwrap_err();
+        assert!(error.is_final() && error.to_string().contains(cause), "{error}");
+    }
+    trusts.revoke("cluster-0").await.unwrap();
+    assert!(cloud.entrusted(&delegated, "one").await.is_err());
 }

@@ -68,6 +68,8 @@ pub struct Config {
     pub drivers: drivers::registry::Settings,
     /// Whether Keystone users other than administrators may run privileged nodes on the Docker Engine.
     pub tenant_machines: bool,
+    /// The listener for cluster autoscalers, if enabled.
+    pub autoscaler: Option<Autoscaler>,
     /// Threads.
     pub runtime: Runtime,
     /// Shutdown time limits.
@@ -163,6 +165,17 @@ pub struct ApiTls {
     pub key: PathBuf,
     /// Poll interval for both files.
     pub reload: Duration,
+}
+
+/// `[autoscaler]`
+#[derive(Clone, Debug)]
+pub struct Autoscaler {
+    /// `host:port` to listen on.
+    pub listen: String,
+    /// The server certificate.
+    pub tls: ApiTls,
+    /// Maximum concurrent connections.
+    pub connections: usize,
 }
 
 /// `[keystone]`

@@ -2,6 +2,7 @@
 
 mod api;
 mod attach;
+mod autoscaler;
 mod backup;
 mod cloud;
 mod discovery;
@@ -53,6 +54,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         audit: read.audit()?,
         backup: read.backup()?,
         tenant_machines: read.flag("drivers.docker.tenant_machines")?,
+        autoscaler: read.optional("autoscaler.listen", Reader::autoscaler)?,
         runtime: read.runtime()?,
         stop: read.stop()?,
         log: read.log()?,

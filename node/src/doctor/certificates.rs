@@ -37,12 +37,15 @@ pub(super) fn check(config: &Config, now_ms: u64) -> Vec<Finding> {
             findings.extend(list(directory).iter().map(|(path, pem)| evaluate(path, pem, now_s, cure)));
         }
     }
-    if let Some(rest) = &config.api.tls {
+    let own = config.autoscaler.as_ref().map(|autoscaler| &autoscaler.tls);
+    let own = own.filter(|own| config.api.tls.as_ref().is_none_or(|rest| rest.certificate != own.certificate));
+    for (section, files) in [("api", config.api.tls.as_ref()), ("autoscaler", own)] {
+        let Some(rest) = files else { continue };
         let cure = "replace the certificate and its key; no restart is needed";
         let pem = read_certificates(&rest.certificate).unwrap_or_default();
         findings.push(match Tls::load(&rest.certificate, &rest.key) {
             Ok(_) => evaluate(&rest.certificate, &pem, now_s, cure),
-            Err(error) => Finding::fail(CHECK, error, "correct api.tls_certificate and api.tls_key"),
+            Err(error) => Finding::fail(CHECK, error, format!("correct {section}.tls_certificate and {section}.tls_key")),
         });
     }
     findings

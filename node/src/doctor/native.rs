@@ -34,7 +34,7 @@ pub(super) async fn join_route(settings: &Settings) -> Finding {
         let wire = HttpTransport::new(Limits::default(), cloud.node_authorities.as_deref()).map_err(|error| error.to_string())?;
         wire.send("the join route", request).await.map_err(|error| error.to_string())
     };
-    let cure = "nodes cannot boot without it; check drivers.openstack.join_url and node_ca_file once a member runs";
+    let cure = "nodes cannot boot without it; check drivers.openstack.api_url and node_ca_file once a member runs";
     match send.await {
         Ok(response) if response.status == StatusCode::UNAUTHORIZED && String::from_utf8_lossy(&response.body).contains("join token") => {
             Finding::good(NAME, format!("{url} responds to nodes"))

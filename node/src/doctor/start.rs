@@ -50,9 +50,12 @@ pub(super) async fn stopped(config: &Config) -> (Vec<Finding>, String) {
     }
     let (platform, mut findings) = (platform(), Vec::new());
     let discovery = config.discovery.as_ref().map(|settings| (&settings.listen, "discovery.listen"));
+    let autoscaler = config.autoscaler.as_ref().map(|settings| (&settings.listen, "autoscaler.listen"));
     // All stay open, so that two keys with the same address are found too.
     let mut listeners = Vec::new();
-    for (address, key) in [(&config.api.listen, "api.listen"), (&config.peer.listen, "peer.listen")].into_iter().chain(discovery) {
+    for (address, key) in
+        [(&config.api.listen, "api.listen"), (&config.peer.listen, "peer.listen")].into_iter().chain(discovery).chain(autoscaler)
+    {
         match platform.network.listen(address).await.map_err(membership::address_error(address, key)) {
             Ok(listener) => listeners.push(listener),
             Err(error) => findings.push(Finding::fail(CHECK, error, format!("correct {key}, or stop the process that has the address"))),

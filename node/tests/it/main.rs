@@ -16,6 +16,7 @@ use nix::sys::{
     signal::Signal,
 };
 
+mod autoscaler;
 mod backup;
 mod barbican;
 mod bootstrap;

@@ -74,6 +74,9 @@ impl Provisioner for FleetProvisioner {
     fn coes(&self) -> &[&'static str] {
         &["kubernetes", "swarm"]
     }
+    async fn kept(&self, _: &DesiredCluster) -> Option<String> {
+        self.backend.world(|world| world.kept.clone())
+    }
     /// Tagged resources are listed by the wrapped provisioner.
     async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
         Ok(Vec::new())

@@ -58,17 +58,7 @@ pub(crate) fn plan(
     observation: &Observation,
     now_ms: u64,
 ) -> Result<Plan, InvalidChange> {
-    let mut planner = Planner {
-        spec,
-        ledger: ledger.clone(),
-        observation,
-        now_ms,
-        changes: Vec::new(),
-        actions: BTreeMap::new(),
-        problems: observation.errors.iter().map(|error| Problem { role: None, group: None, message: error.clone() }).collect(),
-        pending: BTreeSet::new(),
-    };
-    planner.problems.extend(ledger.entries().filter_map(|entry| Some(Problem::of(&entry.role, observation.error(entry)?.clone()))));
+    let mut planner = Planner::new(spec, ledger, observation, now_ms);
     planner.resolve_intents(cluster)?;
     planner.review_resources()?;
     planner.delete()?;
@@ -79,6 +69,13 @@ pub(crate) fn plan(
     let Planner { ledger, changes, actions, problems, pending, .. } = planner;
     let report = Report { pending, problems, ..Report::of(spec, &ledger, observation, now_ms) };
     Ok(Plan { changes, actions, report })
+}
+
+/// Plans only the calls that repair drift, which need no commit.
+pub(crate) fn plan_repairs(spec: &Spec, ledger: &Ledger, observation: &Observation, now_ms: u64) -> (Vec<(u64, Action)>, Vec<Problem>) {
+    let mut planner = Planner::new(Some(spec), ledger, observation, now_ms);
+    planner.repair(spec);
+    (planner.actions.into_values().flatten().collect(), planner.problems)
 }
 
 struct Planner<'a> {
@@ -93,6 +90,13 @@ struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
+    fn new(spec: Option<&'a Spec>, ledger: &Ledger, observation: &'a Observation, now_ms: u64) -> Self {
+        let general = observation.errors.iter().map(|error| Problem { role: None, group: None, message: error.clone() });
+        let own = ledger.entries().filter_map(|entry| Some(Problem::of(&entry.role, observation.error(entry)?.clone())));
+        let (problems, changes, actions, pending) = (general.chain(own).collect(), Vec::new(), BTreeMap::new(), BTreeSet::new());
+        Self { spec, ledger: ledger.clone(), observation, now_ms, changes, actions, problems, pending }
+    }
+
     fn change(&mut self, change: Change) -> Result<(), InvalidChange> {
         self.ledger.apply_one(self.now_ms, &change)?;
         self.changes.push(change);

@@ -23,6 +23,16 @@ pub struct Catalog {
     pub(super) helm: BTreeMap<String, Download>,
     /// By release name.
     pub(super) addons: BTreeMap<String, Addon>,
+    pub(super) autoscaler: AutoscalerProvider,
+}
+
+/// The cloud provider with which the cluster autoscaler runs. The driver determines it, not the file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum AutoscalerProvider {
+    /// Calls the REST API and Heat with the cluster's trust.
+    Magnum,
+    /// Calls the members at this `host:port`, if they have one, with a client certificate.
+    ExternalGrpc(Option<String>),
 }
 
 /// An archive of the Helm client.
@@ -99,6 +109,11 @@ impl Catalog {
         }
         file.into_catalog()
     }
+
+    /// Returns the catalog for clusters whose autoscaler uses the protocol `externalgrpc` at `address`.
+    pub(crate) fn with_external_grpc(&self, address: Option<String>) -> Self {
+        Self { autoscaler: AutoscalerProvider::ExternalGrpc(address), ..self.clone() }
+    }
 }
 
 impl File {
@@ -111,7 +126,8 @@ impl File {
     }
 
     fn into_catalog(self) -> Result<Catalog, String> {
-        Ok(Catalog { helm: entries("helm", self.helm, Download::validate)?, addons: entries("addons", self.addons, Addon::validate)? })
+        let (helm, addons) = (entries("helm", self.helm, Download::validate)?, entries("addons", self.addons, Addon::validate)?);
+        Ok(Catalog { helm, addons, autoscaler: AutoscalerProvider::Magnum })
     }
 }
 

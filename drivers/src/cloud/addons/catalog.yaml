@@ -192,6 +192,7 @@ addons:
     namespace: kube-system
     values:
       image: { tag: v1.34.2 }
+      # The driver openstack replaces this with externalgrpc, and puts that provider's configuration into the Secret.
       cloudProvider: magnum
       # It scales each group that has this role and a max_node_count.
       autoDiscovery: { clusterName: "${cluster_id}", roles: [worker] }

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{desired::DesiredCluster, error::Error};
 
+pub(super) const AUTO_SCALING: &str = "auto_scaling_enabled";
 pub(super) const CINDER_CSI: &str = "cinder_csi_enabled";
 pub(super) const CLOUD_PROVIDER: &str = "cloud_provider_enabled";
 pub(super) const KEYSTONE_AUTH: &str = "keystone_auth_enabled";

@@ -5,7 +5,8 @@
 //! ```text
 //! helm MACHINE URL SHA256
 //! config LINE-OF-CLOUD.CONF
-//! addon NAME NAMESPACE WORKLOAD-NAMESPACE|- cloud|- REPOSITORY CHART VERSION VALUES-AS-JSON
+//! grpc HOST:PORT
+//! addon NAME NAMESPACE WORKLOAD-NAMESPACE|- cloud|grpc|- REPOSITORY CHART VERSION VALUES-AS-JSON
 //! addon NAME - - unavailable - - - REASON
 //! ```
 
@@ -21,8 +22,8 @@ use serde_json::Value;
 
 pub use self::catalog::Catalog;
 use self::{
-    catalog::{Addon, DEFAULT},
-    labels::{CINDER_CSI, CLOUD_PROVIDER, KEYSTONE_AUTH},
+    catalog::{Addon, AutoscalerProvider, DEFAULT},
+    labels::{AUTO_SCALING, CINDER_CSI, CLOUD_PROVIDER, KEYSTONE_AUTH},
 };
 use super::settings::Settings;
 use crate::{desired::DesiredCluster, error::Error};
@@ -92,10 +93,15 @@ impl Catalog {
         }
         let mut lines: Vec<_> = self.helm.iter().map(|(machine, helm)| format!("helm {machine} {} {}", helm.url, helm.sha256)).collect();
         // Many templates have these labels. Their clusters work without the add-on, and report its absence in their health.
-        if let Some(missing) = missing_cloud_access(desired, settings) {
-            let unavailable = selected.extract_if(.., |(_, addon)| addon.cloud_config && addon.network_driver.is_none());
-            lines
-                .extend(unavailable.map(|(name, addon)| format!("addon {name} - - unavailable - - - {} needs {missing}", addon.trigger())));
+        selected.retain(|(name, addon)| {
+            let missing = self.missing(addon, desired, settings);
+            lines.extend(missing.map(|missing| format!("addon {name} - - unavailable - - - {} needs {missing}", addon.trigger())));
+            missing.is_none()
+        });
+        if let AutoscalerProvider::ExternalGrpc(Some(address)) = &self.autoscaler
+            && selected.iter().any(|(_, addon)| self.uses_grpc(addon))
+        {
+            lines.push(format!("grpc {address}"));
         }
         if selected.iter().any(|(_, addon)| addon.cloud_config) {
             lines.extend(labels::load_balancer_section(desired)?.iter().map(|line| format!("config {line}")));
@@ -118,7 +124,7 @@ impl Catalog {
             ("volume_zone", volume_zone),
         ]);
         for (name, addon) in &selected {
-            lines.push(addon.line(name, desired, &known)?);
+            lines.push(addon.line(name, desired, &known, self.uses_grpc(addon))?);
         }
         let manifest = lines.join("\n");
         if manifest.len() > MAX_MANIFEST_BYTES {
@@ -140,8 +146,20 @@ impl Catalog {
 
     /// Returns whether an add-on of a new cluster will call the cloud with the cluster's trust.
     pub(crate) fn calls_cloud(&self, desired: &DesiredCluster, settings: &Settings) -> Result<bool, Error> {
-        let works = |addon: &Addon| addon.network_driver.is_some() || missing_cloud_access(desired, settings).is_none();
-        Ok(self.selected(desired)?.iter().any(|(_, addon)| addon.cloud_config && works(addon)))
+        let calls = |addon: &Addon| addon.cloud_config && !self.uses_grpc(addon) && self.missing(addon, desired, settings).is_none();
+        Ok(self.selected(desired)?.iter().any(|(_, addon)| calls(addon)))
+    }
+
+    fn uses_grpc(&self, addon: &Addon) -> bool {
+        self.autoscaler != AutoscalerProvider::Magnum && addon.label.as_deref() == Some(AUTO_SCALING)
+    }
+
+    /// Returns the requirement of an add-on that this installation does not meet, if any.
+    fn missing(&self, addon: &Addon, desired: &DesiredCluster, settings: &Settings) -> Option<&'static str> {
+        if self.uses_grpc(addon) {
+            return (self.autoscaler == AutoscalerProvider::ExternalGrpc(None)).then_some("the setting autoscaler.advertise");
+        }
+        missing_cloud_access(desired, settings).filter(|_| addon.cloud_config && addon.network_driver.is_none())
     }
 
     /// Returns the add-ons that a cluster asks for. The pod network and the cloud controller come first, because pods wait for them.
@@ -190,7 +208,7 @@ impl Addon {
     }
 
     /// Returns its line of the manifest.
-    fn line(&self, name: &str, desired: &DesiredCluster, known: &BTreeMap<&str, &str>) -> Result<String, Error> {
+    fn line(&self, name: &str, desired: &DesiredCluster, known: &BTreeMap<&str, &str>, uses_grpc: bool) -> Result<String, Error> {
         let mut merged = values::expand(&self.values, known).map_err(Error::Refused)?;
         for (label, more) in &self.label_values {
             let Some(value) = labels::value(desired, label)? else { continue };
@@ -198,13 +216,17 @@ impl Addon {
             known.insert(values::VALUE, value);
             values::merge(&mut merged, values::expand(more, &known).map_err(Error::Refused)?);
         }
+        if uses_grpc {
+            merged.insert("cloudProvider".to_owned(), "externalgrpc".into());
+        }
+        let secret = [(uses_grpc, "grpc"), (self.cloud_config, "cloud")].into_iter().find_map(|(applies, kind)| applies.then_some(kind));
         let version = self.version_label.as_ref().map(|label| labels::word(desired, label)).transpose()?.flatten();
         let fields = [
             "addon",
             name,
             &self.namespace,
             self.workload_namespace.as_deref().unwrap_or("-"),
-            if self.cloud_config { "cloud" } else { "-" },
+            secret.unwrap_or("-"),
             self.repository.trim_end_matches('/'),
             &self.chart,
             version.unwrap_or(&self.version),

@@ -245,3 +245,13 @@ fn a_calico_chart_without_its_crds_is_refused() {
     let checked = |tag| check(&cluster("calico", &[("calico_tag", tag)])).is_ok();
     assert_eq!(["v3.31.9", "v3.32.0", "v4.0.0"].map(checked), [true, false, false]);
 }
+
+#[test]
+fn an_external_grpc_autoscaler_needs_an_address_and_no_trust() {
+    let desired = DesiredCluster { trust: None, ..cluster("flannel", &[("auto_scaling_enabled", "true")]) };
+    let catalog = |address: Option<&str>| Catalog::default().with_external_grpc(address.map(str::to_owned));
+    let plan = |address| catalog(address).plan(&desired, &settings(), PODS, &[]).unwrap();
+    assert_eq!(release(&plan(Some("api:1")), "autoscaler").1["cloudProvider"], "externalgrpc");
+    assert!(plan(None).manifest.ends_with("label auto_scaling_enabled needs the setting autoscaler.advertise"));
+    assert_eq!(catalog(Some("api:1")).calls_cloud(&cluster("flannel", &[ALL[0]]), &settings()), Ok(false));
+}

@@ -1,5 +1,7 @@
 //! The driver `openstack` on the fake cloud. The crate `infrastructure` tests the cloud's faults, and `tests/machines` boots real nodes.
 
+mod rotation;
+mod scaling;
 mod stored;
 mod world;
 
@@ -203,4 +205,61 @@ async fn a_lost_write_at_any_point_leaves_no_duplicate() {
             break;
         }
     }
+}
+
+#[tokio::test]
+async fn an_idle_cluster_gets_its_rules_back_and_no_node() {
+    let mut world = World::new(3, 1).await;
+    world.create().await.unwrap();
+    world.backend.cloud(|cloud| cloud.quotas.insert("servers", 4));
+    world.desired.groups[1].node_count = 2;
+    world.update().await.unwrap_err();
+    world.backend.cloud(|cloud| {
+        cloud.quotas.clear();
+        cloud.retain_rules(|rule| rule["port_range_min"] != 6443);
+        cloud.resources.all("loadbalancers")[0]["members"] = json!([]);
+    });
+    let index = world.store.log().index;
+    let repaired = world.driver.repair(&world.desired).await.unwrap();
+    assert!(repaired.len() == 2 && repaired.iter().all(|result| result.starts_with("repaired")), "{repaired:?}");
+    assert_eq!(world.list("loadbalancers")[0]["members"].as_array().unwrap().len(), 3);
+    world.backend.cloud(|cloud| cloud.faults.take_requests());
+    assert_eq!(world.driver.repair(&world.desired).await, Ok(Vec::new()));
+    let calls = world.backend.cloud(|cloud| cloud.faults.take_requests());
+    assert!(calls.len() <= 15, "{calls:?}");
+    assert_eq!((world.list("servers").len(), world.store.log().index), (4, index));
+}
+
+#[tokio::test]
+async fn a_deletion_names_the_persistent_volumes_that_it_keeps() {
+    let mut world = World::new(1, 0).await;
+    world.create().await.unwrap();
+    world.delete().await;
+    assert_eq!(world.driver.kept(&world.desired).await, None);
+    let volume = |cluster: String| json!({"status": "available", "size": 1, "metadata": {"cinder.csi.openstack.org/cluster": cluster}});
+    let [own, _] = [world.desired.id.to_string(), "another".to_owned()]
+        .map(|id| world.backend.cloud(|cloud| cloud.resources.add("volumes", volume(id))));
+    assert_eq!(world.driver.kept(&world.desired).await, Some(format!("kept the persistent volumes {}", own["id"].as_str().unwrap())));
+}
+
+#[tokio::test]
+async fn user_data_has_the_creators_public_key_and_no_proxy_password() {
+    let mut world = World::new(1, 0).await;
+    world.backend.cloud(|cloud| {
+        cloud.add_user("alice", "demo", &["member"]);
+        cloud.resources.add("keypairs", json!({"name": "hers", "user_id": "alice", "public_key": "ssh-ed25519 AAAA alice"}));
+    });
+    let (user, scope) = (openstack::User::Id("alice".to_owned()), openstack::Scope::Project("demo".to_owned()));
+    let credentials = openstack::Credentials::Password { user, password: openstack::Secret::new(testkit::backend::cloud::PASSWORD), scope };
+    let wire = std::sync::Arc::new(openstack::HttpTransport::new(openstack::Limits::default(), None).unwrap());
+    let token = openstack::Session::new(&world.backend.identity(), credentials, wire).granted().await.unwrap().secret.clone();
+    let mark = Mark { cluster: world.desired.id, epoch: 1, operation: uuid::Uuid::from_u128(1).into() };
+    world.desired.spec.keypair = Some("missing".to_owned());
+    assert!(world.driver.trustor(&mark, &world.desired, token.expose()).await.unwrap_err().is_final());
+    (world.desired.spec.keypair, world.desired.template.https_proxy) =
+        (Some("hers".to_owned()), Some("http://u:planted@proxy:1".to_owned()));
+    assert_ne!(world.driver.trustor(&mark, &world.desired, token.expose()).await.unwrap().unwrap().expose(), token.expose());
+    world.create().await.unwrap();
+    let text = user_data(&world.list("servers")[0]);
+    assert!(text.contains("AAAA alice") && !text.contains("planted") && world.scripts[0].contains("planted"), "{text}");
 }

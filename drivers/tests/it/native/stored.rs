@@ -11,12 +11,15 @@ use serde_json::Value;
 
 use super::world::{World, group, setting};
 
-/// Returns the rows of a cluster with volumes, options, an add-on, a worker that has failed to boot, and a group over its quota.
+/// Returns the rows of an autoscaled cluster with volumes, options, a CA rotation, a worker that has failed to boot, and a group over its
+/// quota.
 async fn current_rows() -> BTreeMap<String, Value> {
     let mut world = World::new(3, 1).await;
-    let labels = [("etcd_volume_size", "1"), ("boot_volume_size", "2"), ("kubelet_options", "--v=2"), ("metrics_server_enabled", "true")];
+    let labels = [("etcd_volume_size", "1"), ("boot_volume_size", "2"), ("kubelet_options", "--v=2"), ("auto_scaling_enabled", "true")];
     world.desired.spec.labels.extend(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    world.create().await.unwrap();
+    world.create_for_rotation().await;
+    let mark = drivers::Mark { cluster: world.desired.id, epoch: 1, operation: uuid::Uuid::from_u128(100).into() };
+    world.driver.rotate(&mark, &world.desired, 1).await.unwrap();
     world.backend.cloud(|cloud| cloud.quotas.insert("servers", 5));
     world.desired.groups.push(group(3, "large", 2));
     (world.desired.groups[1].node_count, world.broken) = (2, vec!["minion-1"]);
@@ -37,8 +40,8 @@ async fn every_stored_ledger_is_still_understood() {
         let (world, mut join) = (World::new(3, 2).await, None);
         for line in fs::read_to_string(&file).unwrap().lines() {
             let ((name, value), cluster) = (serde_json::from_str::<(String, Value)>(line).unwrap(), world.desired.id);
-            if let Some(token) = name.strip_prefix(TOKEN_PREFIX) {
-                let (token, claim) = (token.to_owned(), value["claim"].as_str().unwrap().to_owned());
+            if let Some((token, claim)) = name.strip_prefix(TOKEN_PREFIX).zip(value["claim"].as_str()) {
+                let (token, claim) = (token.to_owned(), claim.to_owned());
                 join = Some(JoinRequest { cluster, token, claim, kubeadm_version: "v1.34.3".to_owned(), ..JoinRequest::default() });
             }
             let row = LedgerRow { cluster, name: name.clone(), revision: 1, value: value.to_string().into_bytes() };

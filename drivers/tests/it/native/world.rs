@@ -15,6 +15,7 @@ use drivers::{
     registry::Settings,
 };
 use model::{
+    cluster_secrets::ClusterSecrets,
     command::RowChange,
     driver::Capabilities as _,
     id::ClusterId,
@@ -24,7 +25,7 @@ use model::{
     template::TemplateSpec,
 };
 use openstack::{Credentials, Scope, User};
-use secrets::Secret;
+use secrets::{Keyring, Secret};
 use serde_json::{Value, json};
 use testkit::backend::{Backend, cloud::PASSWORD};
 use uuid::Uuid;
@@ -94,6 +95,8 @@ pub(super) struct World {
     pub store: Arc<MemoryStore>,
     pub driver: Arc<dyn Provisioner>,
     pub desired: DesiredCluster,
+    /// The current and a pending CA, and their key.
+    pub secrets: (ClusterSecrets, Keyring),
     operation: u128,
     /// The nodes whose servers' names contain one of these fail to boot.
     pub broken: Vec<&'static str>,
@@ -122,13 +125,14 @@ fn settings(backend: &Backend) -> native::Settings {
         authorities: None,
         node_authorities: None,
         poll: Duration::from_secs(1),
-        api_cidr: "192.0.2.0/24".to_owned(),
+        api_cidr: "127.0.0.0/8".to_owned(),
         addons: cloud::addons::Catalog::default(),
     };
     let (many, boot_timeout) = (10_000.try_into().unwrap(), Duration::from_secs(60));
     native::Settings {
         cloud,
         join_url: "https://api.test/v1/join".to_owned(),
+        autoscaler_address: Some("api.test:9515".to_owned()),
         boot_timeout,
         requests_per_second: many,
         concurrent_requests: many,
@@ -151,7 +155,7 @@ impl World {
             driver: native::NAME.to_owned(),
             template: TemplateSpec { image_id: "atomic".to_owned(), ..TemplateSpec::default() },
             groups: vec![group(1, DEFAULT_MASTER, masters), group(2, DEFAULT_WORKER, workers)],
-            authorities: CertificateAuthorities::new(Some(secrets), Some(keyring), false).in_use(),
+            authorities: CertificateAuthorities::new(Some(secrets.clone()), Some(keyring.clone()), false).in_use(),
             ledger: LedgerHandle::new(store.clone()),
             ..DesiredCluster::default()
         };
@@ -163,6 +167,7 @@ impl World {
             store,
             driver,
             desired,
+            secrets: (secrets, keyring),
             operation: 0,
             broken: Vec::new(),
             nodes_join: true,
@@ -191,6 +196,22 @@ impl World {
 
     pub(super) async fn create(&mut self) -> Result<drivers::Provisioned, String> {
         self.run(async |driver, mark, desired| driver.create(mark, desired).await).await
+    }
+
+    /// Creates the cluster with a pending CA. Its API is then moved to a closed port of this host, because a rotation connects to it.
+    pub(super) async fn create_for_rotation(&mut self) {
+        self.desired.template.apiserver_port = Some(1);
+        let address = self.create().await.unwrap().api_address.unwrap();
+        let host = format!("\"{}\"", address.trim_start_matches("https://").trim_end_matches(":1"));
+        for row in self.store.log().rows.values_mut() {
+            row.value = String::from_utf8_lossy(&row.value).replace(&host, "\"127.0.0.1\"").into_bytes();
+        }
+        assert_eq!(self.driver.look(&self.desired).await.unwrap().unwrap().api_address.unwrap(), "https://127.0.0.1:1");
+        self.set_cas(self.secrets.0.clone());
+    }
+
+    pub(super) fn set_cas(&mut self, secrets: ClusterSecrets) {
+        self.desired.authorities = CertificateAuthorities::new(Some(secrets), Some(self.secrets.1.clone()), false);
     }
 
     pub(super) async fn update(&mut self) -> Result<drivers::Provisioned, String> {
@@ -248,8 +269,12 @@ impl World {
         Vec::from_iter(self.nodes().await.into_keys()).join(" ")
     }
 
+    pub(super) fn rows(&self) -> Vec<LedgerRow> {
+        self.store.log().rows.values().cloned().collect()
+    }
+
     pub(super) fn inventory(&self) -> Inventory {
-        NativeCapabilities.inventory(&Vec::from_iter(self.store.log().rows.values().cloned())).unwrap()
+        NativeCapabilities.inventory(&self.rows()).unwrap()
     }
 }
 

@@ -20,7 +20,7 @@ impl Reader<'_> {
             listen,
             tokens: self.path("api.tokens")?,
             policy: self.path("api.policy")?,
-            tls: self.tls()?,
+            tls: self.tls("api")?,
             connections: self.number("api.connections", 1, 1_000_000)?,
             connections_per_source: self.number("api.connections_per_source", 1, 1_000_000)?,
             connection_memory_bytes: self.number("api.connection_memory_bytes", MEMORY_MIN, MEMORY_MAX)?,
@@ -61,13 +61,14 @@ impl Reader<'_> {
         Ok(bytes)
     }
 
-    fn tls(&self) -> Result<Option<ApiTls>, Error> {
-        let reload = self.duration("api.tls_reload")?;
-        match (self.path("api.tls_certificate")?, self.path("api.tls_key")?) {
+    pub(super) fn tls(&self, section: &str) -> Result<Option<ApiTls>, Error> {
+        let (reload, certificate, key) =
+            (self.duration("api.tls_reload")?, format!("{section}.tls_certificate"), format!("{section}.tls_key"));
+        match (self.path(&certificate)?, self.path(&key)?) {
             (Some(certificate), Some(key)) => Ok(Some(ApiTls { certificate, key, reload })),
             (None, None) => Ok(None),
-            (Some(_), None) => Err(self.invalid("api.tls_key", "must name the key of api.tls_certificate")),
-            (None, Some(_)) => Err(self.invalid("api.tls_certificate", "must name the certificate of api.tls_key")),
+            (Some(_), None) => Err(self.invalid(&key, &format!("must name the key of {certificate}"))),
+            (None, Some(_)) => Err(self.invalid(&certificate, &format!("must name the certificate of {key}"))),
         }
     }
 

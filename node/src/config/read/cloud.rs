@@ -25,6 +25,7 @@ impl Reader<'_> {
         Ok(native::Settings {
             cloud,
             join_url: format!("{url}/v1/join"),
+            autoscaler_address: self.optional("autoscaler.advertise", Self::autoscaler_address)?,
             boot_timeout: self.duration("drivers.openstack.boot_timeout")?,
             requests_per_second: limit("drivers.openstack.requests_per_second")?,
             concurrent_requests: limit("drivers.openstack.concurrent_requests")?,

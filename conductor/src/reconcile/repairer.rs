@@ -1,0 +1,79 @@
+//! Lets the provisioner of an idle cluster repair drift: once an hour, and sooner while the cluster is unhealthy.
+
+use std::time::Duration;
+
+use drivers::DesiredCluster;
+use tokio::time::Instant;
+
+use crate::{error::TaskError, shared::Shared};
+
+/// A repair makes about ten calls to the cloud.
+const INTERVAL: Duration = Duration::from_secs(3600);
+/// The pause after a repair while the cluster is unhealthy. It doubles with each further one.
+const FIRST_BACKOFF: Duration = Duration::from_secs(30);
+
+/// The schedule of one cluster's repairs.
+#[derive(Debug, Default)]
+pub(crate) struct Repairer {
+    routine: Option<Instant>,
+    last: Option<Instant>,
+    /// The repairs since the cluster was last healthy.
+    attempts: u32,
+}
+
+impl Repairer {
+    /// Whether a repair is due, which then counts as made. `random` spreads the first repairs of a new owner's clusters.
+    fn take_turn(&mut self, now: Instant, is_healthy: bool, random: impl FnOnce() -> u64) -> bool {
+        let routine = *self.routine.get_or_insert_with(|| now + Duration::from_secs(random() % INTERVAL.as_secs()));
+        if is_healthy {
+            self.attempts = 0;
+        }
+        let backoff = FIRST_BACKOFF.saturating_mul(2_u32.saturating_pow(self.attempts.saturating_sub(1)));
+        let is_due = now >= routine || (!is_healthy && self.last.is_none_or(|last| now.duration_since(last) >= backoff));
+        if is_due {
+            *self = Self { routine: Some(now + INTERVAL), last: Some(now), attempts: self.attempts.saturating_add(1) };
+        }
+        is_due
+    }
+
+    /// Follows a poll of a cluster without an open operation.
+    pub(crate) async fn run(&mut self, shared: &Shared, desired: &DesiredCluster, epoch: u64, is_healthy: bool) -> Result<(), TaskError> {
+        let Some(provisioner) = shared.registry.provisioner(desired).ok().filter(|provisioner| provisioner.repairs()) else {
+            return Ok(());
+        };
+        let Some(hold) = shared.lease.hold(epoch) else { return Ok(()) };
+        if !self.take_turn(Instant::now(), is_healthy, || shared.rng.number()) {
+            return Ok(());
+        }
+        if shared.epoch_in(&shared.view().await?, desired.id)? != Some(epoch) {
+            return Err(TaskError::Stale);
+        }
+        let caller = shared.caller(desired.id, epoch, "repair");
+        match Box::pin(shared.lease.guard(hold, caller.makes(provisioner.repair(desired)))).await {
+            Ok(Ok(results)) => {
+                results.iter().for_each(|result| tracing::warn!(cluster = %desired.id, result, "checked the cloud for drift"))
+            }
+            Ok(Err(error)) => tracing::warn!(cluster = %desired.id, %error, "failed to check the cloud for drift"),
+            Err(_) => tracing::debug!(cluster = %desired.id, "the lease expired during a repair"),
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the seconds at which polls every 10 s cause a repair.
+    fn turns(seconds: u64, is_healthy: impl Fn(u64) -> bool) -> Vec<u64> {
+        let (mut repairer, start) = (Repairer::default(), Instant::now());
+        (0..seconds).step_by(10).filter(|at| repairer.take_turn(start + Duration::from_secs(*at), is_healthy(*at), || 4200)).collect()
+    }
+
+    #[test]
+    fn repairs_are_hourly_and_back_off_while_they_do_not_help() {
+        assert_eq!(turns(8000, |_| true), [600, 4200, 7800]);
+        assert_eq!(turns(12_000, |at| at < 100), [100, 130, 190, 310, 550, 1030, 1990, 3910, 7510, 11_110]);
+        assert_eq!(turns(130, |at| at % 20 == 0), [10, 50, 90], "a flapping cluster");
+    }
+}

@@ -1,0 +1,168 @@
+//! Rotates a cluster's CA in two phases: first all nodes trust both CAs, and then they switch to the new one.
+//!
+//! The owner opens a token for each node, which is the secret that the node has booted with, and annotates its Node. The annotation only
+//! makes the node poll the join route; certificates and keys come from there, so none passes through Kubernetes. A node states the phase
+//! that it has completed, and gets the files of the current one if that is another.
+//!
+//! Nodes keep polling until the rotation is recorded as successful. A retry, or a rotation to yet another CA, therefore reaches them even
+//! if the masters no longer accept the owner's certificate. It starts with the first phase again.
+
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use http::Method;
+use model::{
+    cluster_secrets::Purpose,
+    command::RowChange,
+    ledger::{LedgerRow, digest},
+    peer::join::{JoinOutcome, JoinRequest, JoinResponse},
+};
+use serde_json::json;
+
+use super::{
+    join::MAX_WRITES,
+    progress::{Verdict, summary},
+    script,
+    state::{self, Boot, Follower, HEAD, Rotation, Slot, State},
+};
+use crate::{
+    desired::DesiredCluster,
+    error::Error,
+    kubernetes::{Client, client::Payload},
+};
+
+/// The time that the nodes have for one phase. A master waits up to 10 minutes for its API server.
+const PHASE_MS: u64 = 15 * 60_000;
+/// Nodes that have not made a request are notified this often.
+const NOTIFY_MS: u64 = 30_000;
+const CONCURRENT_NOTIFICATIONS: usize = 10;
+
+impl Rotation {
+    /// The name by which nodes know the current phase.
+    fn phase(&self) -> String {
+        format!("{}-{}", self.operation, if self.is_switching { "new" } else { "both" })
+    }
+}
+
+/// Returns the digest that stands for a CA.
+pub(super) fn fingerprint(certificate: &str) -> String {
+    digest(certificate.trim())
+}
+
+impl State {
+    /// Starts the rotation of `operation` unless it has begun, opens the nodes' tokens, and enters the second phase when it is due.
+    pub(super) fn advance_rotation(&mut self, operation: String, ca: String, now_ms: u64) -> Result<(), Error> {
+        // A worker that has never booted is removed by the next change.
+        for slot in self.slots.values().filter(|slot| slot.is_master() || slot.boot == Boot::Up) {
+            let unreachable = || Error::Refused(format!("cannot rotate the CA: {} would not follow; replace that node first", slot.name()));
+            let follower = Follower { node: slot.id.clone(), operation: String::new(), followed: String::new(), failure: None, writes: 0 };
+            self.followers.entry(slot.claim.clone().ok_or_else(unreachable)?).or_insert(follower);
+        }
+        let mut rotation = match self.head.rotation.take() {
+            Some(rotation) if rotation.operation == operation => rotation,
+            _ => Rotation { operation, ca, is_switching: false, phase_ms: now_ms, notified_ms: None, problem: None },
+        };
+        if !rotation.is_switching && self.followers.values().all(|follower| follower.followed == rotation.phase()) {
+            (rotation.is_switching, rotation.phase_ms) = (true, now_ms);
+        }
+        self.head.rotation = Some(rotation);
+        Ok(())
+    }
+
+    fn following(&self) -> impl Iterator<Item = (&Slot, &Follower)> {
+        self.followers.values().filter_map(|follower| Some((self.slots.get(&follower.node)?, follower)))
+    }
+
+    /// Returns the names of the nodes that have made no request in this rotation, if it is time to notify them.
+    pub(super) fn silent_nodes(&self, now_ms: u64) -> Vec<String> {
+        let is_due = |rotation: &&Rotation| rotation.notified_ms.is_none_or(|last_ms| now_ms.saturating_sub(last_ms) >= NOTIFY_MS);
+        let Some(rotation) = self.head.rotation.as_ref().filter(is_due) else { return Vec::new() };
+        self.following().filter(|(_, follower)| follower.operation != rotation.operation).map(|(slot, _)| slot.name()).collect()
+    }
+
+    pub(super) fn rotation_verdict(&self, now_ms: u64) -> Verdict {
+        let Some(rotation) = &self.head.rotation else { return Verdict::Done };
+        let own = self.following().filter(|(_, follower)| follower.operation == rotation.operation);
+        let failures = summary(own.filter_map(|(slot, follower)| Some(format!("{}: {}", slot.name(), follower.failure.as_ref()?))), "; ");
+        if !failures.is_empty() {
+            return Verdict::Failed(failures);
+        }
+        let phase = rotation.phase();
+        let waiting = summary(self.following().filter(|(_, follower)| follower.followed != phase).map(|(slot, _)| slot.name()), ", ");
+        let action = if rotation.is_switching { "switch to the new CA" } else { "trust both CAs" };
+        let problem = rotation.problem.iter().filter(|_| !rotation.is_switching).map(|problem| format!("; {problem}"));
+        let waiting_for = format!("waiting for nodes to {action}: {waiting}{}", String::from_iter(problem));
+        match (waiting.is_empty(), now_ms.saturating_sub(rotation.phase_ms) >= PHASE_MS) {
+            (true, _) => Verdict::Done,
+            (false, true) => Verdict::Failed(format!("timed out after {} minutes {waiting_for}", PHASE_MS / 60_000)),
+            (false, false) => Verdict::Working(waiting_for),
+        }
+    }
+}
+
+/// Annotates these Nodes through the API at `address`. One failure does not hold up the others.
+pub(super) async fn notify(desired: &DesiredCluster, address: &str, nodes: Vec<String>, now_ms: u64) -> Result<(), Error> {
+    let access = desired.authorities.access(desired.ledger.store()?.wall_ms(), Duration::from_secs(3600)).await?;
+    let (client, patch) = (&Client::new(address, access)?, json!({"metadata": {"annotations": {"jeroboam.rotation": now_ms.to_string()}}}));
+    let patch = &Payload::Merge(patch);
+    let annotate = |node: String| async move { client.bytes(Method::PATCH, &format!("/api/v1/nodes/{node}"), patch).await.map(drop) };
+    let results: Vec<_> = stream::iter(nodes).map(annotate).buffer_unordered(CONCURRENT_NOTIFICATIONS).collect().await;
+    Ok(results.into_iter().collect::<Result<(), _>>()?)
+}
+
+/// Responds to a node whose token is in `row`. The request's reason is the phase that it has completed, or a phase and its failure.
+pub(super) async fn respond(
+    epoch: u64,
+    desired: &DesiredCluster,
+    request: &JoinRequest,
+    row: LedgerRow,
+    follower: Follower,
+) -> Result<JoinResponse, Error> {
+    let (store, node) = (desired.ledger.store()?, &follower.node);
+    let state = State::decode(
+        &[store.rows(desired.id, HEAD).await?, store.rows(desired.id, &state::slot_row(&node.group, node.index)).await?].concat(),
+    )?;
+    let Some((rotation, slot)) = state.head.rotation.as_ref().zip(state.slots.get(node)) else { return Ok(JoinOutcome::Denied.into()) };
+    let write =
+        |value| store.write(desired.id, epoch, vec![RowChange { name: row.name, expected_revision: Some(row.revision), value }], None);
+    let phase = rotation.phase();
+    if request.reason == phase && fingerprint(&desired.authorities.in_use().trusted(Purpose::Cluster)) == rotation.ca {
+        return write(None).await.map(|_| JoinOutcome::Denied.into());
+    }
+
+    let (mut next, mut text) = (follower.clone(), None);
+    if next.operation != rotation.operation {
+        next = Follower { operation: rotation.operation.clone(), followed: String::new(), failure: None, writes: 0, ..next };
+    }
+    let is_exhausted = next.writes >= MAX_WRITES;
+    match (request.succeeded, request.reason.strip_prefix(&phase)) {
+        (None, Some("")) => (next.followed, next.failure) = (phase, None),
+        _ if is_exhausted => {}
+        (None, _) => text = render(desired, rotation, slot, store.wall_ms()).await?,
+        (Some(false), Some(reason)) => next.failure = Some(reason.trim().to_owned()),
+        // A report about an earlier phase.
+        (Some(_), _) => {}
+    }
+    // As for a boot script, the write shows that the token is still open.
+    if next != follower || text.is_some() {
+        write(Some(state::encode(&Follower { writes: next.writes.saturating_add(1), ..next })?)).await?;
+    }
+    Ok(text.map_or_else(|| JoinOutcome::Noted.into(), |text| JoinResponse { outcome: JoinOutcome::Script.into(), text }))
+}
+
+/// Returns the lines that replace a node's files, or `None` if a later rotation has staged another CA and not yet begun.
+async fn render(desired: &DesiredCluster, rotation: &Rotation, slot: &Slot, now_ms: u64) -> Result<Option<String>, Error> {
+    let (current, pending) =
+        (desired.authorities.in_use().open(Purpose::Cluster).await?, desired.authorities.coming(Purpose::Cluster).await?);
+    let new = pending.as_ref().unwrap_or(&current);
+    if fingerprint(new.certificate_pem()) != rotation.ca {
+        return Ok(None);
+    }
+    let (signer, trusted) = if rotation.is_switching {
+        (new, new.certificate_pem().to_owned())
+    } else {
+        (&current, desired.authorities.trusted(Purpose::Cluster))
+    };
+    let files = [vec![("phase", rotation.phase())], script::credentials(signer, slot, now_ms)?, vec![("ca.crt", trusted)]].concat();
+    Ok(Some(files.iter().map(|(name, text)| format!("replace {name} <<'END'\n{}\nEND\n", text.trim_end())).collect()))
+}
