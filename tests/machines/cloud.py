@@ -17,6 +17,7 @@ T = TypeVar("T")
 ROOT = Path(__file__).resolve().parents[2]
 MEMBERS = Path(os.environ["TEST_CLOUD_MEMBERS"])
 WORK = Path(os.environ["TEST_CLOUD_HOME"]) / "run" / "campaign"
+OUTSIDE = os.environ["TEST_CLOUD_FILES_URL"].removeprefix("http://").partition(":")[0]
 OPERATION_TIMEOUT_S = 2400
 DRIVER = os.environ.get("TEST_CLOUD_DRIVER", "heat")
 HEAT = {"heat": True, "openstack": False}[DRIVER]
@@ -59,8 +60,9 @@ def configure_members(with_openstack: bool, catalog: Path | None = None) -> None
         config = config.replace("[drivers.heat]\n", f'[drivers.heat]\naddon_catalog = "{catalog}"\n')
     if with_openstack:
         account = config.partition("[drivers.heat]\n")[2].replace("tenant_projects = true\n", "")
-        url = os.environ["TEST_CLOUD_FILES_URL"].replace("http:", "https:").replace(":8080", ":9512")
-        config += f'[drivers.openstack]\n{account}api_url = "{url}"\nnode_ca_file = "{MEMBERS}/api.crt"\n'
+        certificate = MEMBERS / "api.crt"
+        config += f'[drivers.openstack]\n{account}api_url = "https://{OUTSIDE}:9512"\nnode_ca_file = "{certificate}"\n'
+        config += f'[autoscaler]\nadvertise = "{OUTSIDE}:9514"\ntls_certificate = "{certificate}"\ntls_key = "{certificate}.key"\n'
     path.write_text(config)
     WORK.mkdir(parents=True, exist_ok=True)
     (WORK / "jeroboam").write_bytes((MEMBERS / "jeroboam").read_bytes())
@@ -70,12 +72,12 @@ def configure_members(with_openstack: bool, catalog: Path | None = None) -> None
 
 class Tenant:
     def __init__(self, name: str, endpoint: str | None = None, username: str | None = None) -> None:
-        """With `endpoint`, `magnum` calls that URL instead of the catalog's. With `username`, it calls as that user of the project."""
-        self.name, self.endpoint = name, endpoint
-        self.api = openstack.connect(cloud=name, auth={"username": username or name})
+        """With `endpoint`, `magnum` calls that URL instead of the catalog's. With `username`, it acts as that user of the project."""
+        self.name, self.endpoint, self.username = name, endpoint, username or name
+        self.api = openstack.connect(cloud=name, auth={"username": self.username})
 
     def cli(self, *arguments: str) -> str:
-        return run("openstack", "--os-cloud", self.name, *arguments)
+        return run("openstack", "--os-cloud", self.name, "--os-username", self.username, *arguments)
 
     def magnum(self, method: str, path: str, body: Json | None = None) -> Any:
         """A read is repeated, because a member may just have been killed."""
@@ -190,13 +192,13 @@ class Cluster:
         """The server IDs by node name, from the Nodes' provider IDs."""
         return {name: node["spec"]["providerID"].removeprefix("openstack:///") for name, node in self.nodes(prefix).items()}
 
-    def wait_healthy(self) -> Json:
+    def wait_healthy(self, timeout_s: float = 300) -> Json:
         def healthy() -> Json:
             shown = self.show()
             assert shown["health_status"] == "HEALTHY", shown["health_status_reason"]
             return shown["health_status_reason"]
 
-        return eventually(f"{self.name} to be healthy", healthy)
+        return eventually(f"{self.name} to be healthy", healthy, timeout_s)
 
 
 def etcd_members(cluster: Cluster) -> dict[str, int]:

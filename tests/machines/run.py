@@ -16,9 +16,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 import accidents
+import addons
 import autoscaler
+import registry
 import released
-from cloud import DRIVER, HEAT, ROOT, WORK, Cluster, Tenant, configure_members, etcd_members, eventually, log, machines, run
+from cloud import HEAT, KILLS, OUTSIDE, ROOT, WORK, Cluster, Tenant, configure_members, etcd_members, eventually, log, machines, run
 from workloads import Availability, deploy_web, fetch, pod, start
 
 demo, other, admin = Tenant("demo"), Tenant("other"), Tenant("admin")
@@ -26,9 +28,10 @@ demo, other, admin = Tenant("demo"), Tenant("other"), Tenant("admin")
 web, ha = Cluster(demo, "web"), Cluster(other, "ha")
 
 STEPS: dict[str, Callable[[], None]] = {}
-# The steps about stacks, other COEs or images without kubeadm; and those about features that the driver `openstack` lacks.
-HEAT_ONLY = {"stack_check", "swarm", "host_programs", "released_stack"}
-MISSING = {"autoscale": "autoscaling", "rotate": "CA rotation"}
+# The steps about stacks, the autoscaler's provider for them, other COEs or images without kubeadm.
+HEAT_ONLY = {"stack_check", "autoscale", "swarm", "host_programs", "released_stack"}
+REAL_ADD_ONS = {function.__name__ for function in addons.STEPS}
+OPENSTACK_ONLY = {"drift", "interrupted_rotation", *REAL_ADD_ONS}
 
 
 def step(function: Callable[[], None]) -> Callable[[], None]:
@@ -83,8 +86,8 @@ def prepare() -> None:
     files, chart = Path(os.environ["TEST_CLOUD_FILES"]), ROOT / "tests/machines/chart"
     WORK.mkdir(exist_ok=True)
     run("helm", "package", str(chart / "hello"), "-d", str(files))
+    catalog = (chart / "catalog.yaml").read_text().replace("@REPOSITORY@", os.environ["TEST_CLOUD_FILES_URL"]) + addons.publish(files)
     run("helm", "repo", "index", str(files))
-    catalog = (chart / "catalog.yaml").read_text().replace("@REPOSITORY@", os.environ["TEST_CLOUD_FILES_URL"])
     # An add-on that calls the cloud gives the masters the trust, which the autoscaler's replay uses.
     (WORK / "catalog.yaml").write_text(catalog.replace("  hello:\n", "  hello:\n    cloud_config: true\n"))
     configure_members(with_openstack=not HEAT, catalog=WORK / "catalog.yaml")
@@ -142,6 +145,17 @@ def credentials() -> None:
     demo.magnum("PATCH", "/credentials/web")
     web.wait("UPDATE_COMPLETE")
     eventually("the new trust", lambda: cloud_conf() != before)
+
+
+@step
+def drift() -> None:
+    """A deleted rule cuts the next owner off from the API, and is restored without an operation."""
+    (rule,) = [found for found in demo.api.network.security_group_rules() if found.port_range_min == 6443]
+    demo.api.network.delete_security_group_rule(rule)
+    web.kill_owner(web.show()["uuid"])
+    rules = demo.api.network.security_group_rules
+    eventually("the rule", lambda: any(found.port_range_min == 6443 for found in rules(security_group_id=rule.security_group_id)))
+    web.wait_healthy()
 
 
 @step
@@ -267,6 +281,25 @@ def rotate() -> None:
     web.kubectl("expose", "deployment", "web", "--name", "rotated", "--port", "80", "--target-port", "8080")
     assert eventually("the new service", lambda: fetch(web, "client", "rotated")).startswith("minion-")
     web.kubectl("delete", "pod/client", "service/rotated")
+
+
+@step
+def interrupted_rotation() -> None:
+    """A rotation is cancelled after the master has switched and a worker has not. The next one reaches both without Kubernetes."""
+    before = web.servers()
+    master, worker = before["master-000000"], max(before.items())[1]
+    demo.cli("coe", "ca", "rotate", "web")
+    operation = demo.magnum("GET", "/clusters/web/operations")["operations"][0]["operation"]
+    script = f"until grep -qs {operation}-both /etc/jeroboam/followed; do sleep 0.1; done; sleep 1; systemctl stop jeroboam-rotation"
+    machines("exec", worker, "timeout", "300", "bash", "-c", script)
+    eventually("the master's switch", lambda: machines("exec", master, "cat", "/etc/jeroboam/followed") == f"{operation}-new")
+    demo.magnum("POST", f"/operations/{operation}/cancel")
+    web.wait("UPDATE_FAILED")
+    machines("exec", worker, "systemctl", "start", "jeroboam-rotation")
+    web.change("ca", "rotate", "web")
+    web.configure()
+    assert eventually("the nodes", web.servers) == before
+    web.wait_healthy()
 
 
 @step
@@ -410,8 +443,8 @@ def released_stack() -> None:
     released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
 
 
-for accident in accidents.STEPS:
-    step(accident)
+for further in [*accidents.STEPS, *addons.STEPS]:
+    step(further)
 
 
 @step
@@ -429,10 +462,15 @@ def leftovers() -> None:
 def main(names: list[str]) -> None:
     if unknown := [name for name in names if name not in STEPS]:
         sys.exit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(STEPS)}")
-    for name in names or [name for name in STEPS if HEAT or name not in HEAT_ONLY]:
-        if not HEAT and name in MISSING:
-            print(f"{name}: SKIPPED: the driver {DRIVER} has no {MISSING[name]}", flush=True)
+    for name in names or [name for name in STEPS if name not in (OPENSTACK_ONLY if HEAT else HEAT_ONLY)]:
+        if name in REAL_ADD_ONS and not addons.DIRECTORY.is_dir():
+            print(f"{name}: SKIPPED: TEST_CLOUD_ADDONS names no directory with the add-ons' programs and charts", flush=True)
             continue
+        if name == "drift" and not KILLS:
+            print(f"{name}: SKIPPED: the owner's open connection would outlast the rule", flush=True)
+            continue
+        if name in REAL_ADD_ONS:
+            registry.serve(OUTSIDE, addons.DIRECTORY)
         if not HEAT:
             stop_heat()
         print(name, flush=True)

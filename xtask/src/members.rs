@@ -40,9 +40,13 @@ pub(crate) fn start_fake_heat(directory: &str) -> Result<Value> {
 }
 
 /// Starts those of three members on loopback that do not run. Their API ports are `ports`, and the peer ports one higher.
-/// `group` has the further fields of the kit's description.
+/// `group` has the further fields of the kit's description. With `[autoscaler]` in its configuration, that port is three higher.
 pub(crate) fn start(binary: &str, directory: &str, ports: [u16; 3], mut group: Value) -> Result<()> {
-    let addresses = |port| json!({"api.listen": format!("127.0.0.1:{port}"), "peer.listen": format!("127.0.0.1:{}", port + 1)});
+    let config = group["config"].as_str().map(files::read).transpose()?.unwrap_or_default();
+    let listeners = [("api", 0), ("peer", 1)].into_iter().chain(config.contains("\n[autoscaler]\n").then_some(("autoscaler", 3)));
+    let addresses = |port: u16| {
+        Value::from_iter(listeners.clone().map(|(name, offset)| (format!("{name}.listen"), format!("127.0.0.1:{}", port + offset))))
+    };
     (group["binary"], group["directory"], group["members"]) = (json!(binary), json!(directory), json!(ports.map(addresses)));
     let (testkit, requests) = (testkit(), format!("{}\n\"start-detached\"\n", json!({ "group": group })));
     for line in cmd!("setsid --wait {testkit}").input(requests).read()?.lines() {
