@@ -122,7 +122,7 @@ pub(crate) async fn ask_to_join(core: &MemberCore, token: &JoinToken, own: &Addr
         (contact, result)
     };
     let (mut attempts, mut asked) = (FuturesUnordered::new(), 0);
-    let mut last = Error::Refused(String::from("the join token lists no member to contact"));
+    let mut last = Error::Timeout;
     let result = loop {
         tokio::select! {
             biased;
@@ -141,7 +141,9 @@ pub(crate) async fn ask_to_join(core: &MemberCore, token: &JoinToken, own: &Addr
                     attempts.push(attempt(contact, Instant::now() + ATTEMPT_DELAY));
                 }
             },
-            () = sleep_until(deadline) => break Err(last),
+            () = sleep_until(deadline) => {
+                break Err(if attempts.is_empty() { Error::Refused(String::from("the join token lists no member to contact")) } else { last });
+            }
         }
     };
     contacts.close();

@@ -55,6 +55,13 @@ async fn members_with_certificates_work_and_others_are_kept_out() {
         assert_eq!(cluster.any().status().learners.len(), 0, "{number}");
     }
     cluster.peers.remove(&3);
+    // A deadline that passes before the first response says nothing about the token.
+    let store = Store::create_in(&cluster.directory(200), cluster.id, 3).await.unwrap();
+    let mut boot = cluster.boot(3, store);
+    boot.tls = None;
+    let late = raft::join(boot, &token, Instant::now()).await.unwrap_err();
+    assert!(late.retryable(), "{late}");
+    cluster.peers.remove(&3);
     // The member at this address is not the one that the token expects. Its certificate says which one it is.
     let mut token = token;
     token.contacts = vec![(MemberId(1), cluster.peers[&id].clone())];
