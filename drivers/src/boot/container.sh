@@ -7,6 +7,8 @@ MASTERS=$ADDRESS
 pause=2
 # The size of the table of connections is the host's matter.
 proxy_flags=(--conntrack-max-per-core=0)
+# The disk is the host's. By default, a kubelet would run no pod, and delete its images, unless a tenth of that disk is free.
+kubelet_flags=('--eviction-hard=memory.available<100Mi' --image-gc-high-threshold=100)
 
 name() { hostname; }
 

@@ -6,6 +6,7 @@ services=10.254.0.0/16
 kubelet=/var/lib/kubelet
 pass=$kubelet/pki/kubelet-client-current.pem
 proxy_flags=()
+kubelet_flags=()
 
 # kubeconfig NAME SERVER USER: for whoever asks the API server.
 kubeconfig() {
@@ -60,7 +61,7 @@ CONFIG
     [[ $flags != *"--container-runtime string"* ]] || set -- --container-runtime=remote "$@"
     service kubelet "$(command -v kubelet)" "--config=$folder/kubelet.yaml" "--bootstrap-kubeconfig=$folder/bootstrap.kubeconfig" \
         "--kubeconfig=$kubelet/kubeconfig" --container-runtime-endpoint=unix:///run/containerd/containerd.sock "--hostname-override=$(name)" \
-        "--node-ip=$ADDRESS" "$@"
+        "--node-ip=$ADDRESS" "${kubelet_flags[@]}" "$@"
     enrol
 }
 
