@@ -126,6 +126,10 @@ pub(crate) fn python_pinned(name: &str, requirements: &str) -> Result<String> {
 }
 
 fn venv(directory: &str, recipe: &str, arguments: &[&str]) -> Result<String> {
+    // It only links to its interpreter, which an upgrade may have removed, or which the machine that filled the cache had.
+    if !files::exists(&format!("{directory}/bin/python")) {
+        files::remove(directory)?;
+    }
     once(directory, recipe, || {
         debian(&["python3", "python3-venv"])?;
         cmd!("python3 -m venv {directory}").quietly()?;
