@@ -103,6 +103,11 @@ check_templates() {
     refuses replica=3 replica
     refuses config.peer.listen=a:1 "config.peer.listen is set by the chart"
     refuses config.keystone.auth_url=http://keystone,tokens.existingSecret=tokens "exclude each other"
+    refuses config.autoscaler.listen=a:1 "config.autoscaler.listen is set by the chart"
+    refuses config.autoscaler.advertise=a:1 "needs tls.existingSecret"
+    expect "the autoscaler's ports by default" 0 "$(helm template "$chart" "${values[@]}" | grep -ci 'port: 9514')"
+    expect "the autoscaler's ports in the pod, the Service and the policy" 3 \
+        "$(helm template "$chart" "${values[@]}" --set config.autoscaler.advertise=a:1,tls.existingSecret=tls | grep -ci 'port: 9514')"
 }
 
 install_chart() {

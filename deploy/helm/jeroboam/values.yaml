@@ -43,6 +43,8 @@ persistence:
 service:
   type: ClusterIP
   port: 9511
+  # Used with config.autoscaler.advertise.
+  autoscalerPort: 9514
   annotations: {}
 
 serviceMonitor:

@@ -11,6 +11,7 @@ use certificates::{CertificateAuthority, Request};
 use raft::platform::{OsWallClock, WallClock as _};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use testkit::process::{Program, find_tool};
 
 use crate::{Member, free_port, post, said, send, until};
 
@@ -105,6 +106,14 @@ impl Setup {
     async fn call(&self, client: &reqwest::Client, method: &str, message: &[u8]) -> Result<Vec<u8>, u8> {
         self.send(client, method, [&[0][..], &u32::try_from(message.len()).unwrap().to_be_bytes(), message].concat()).await
     }
+
+    async fn await_result(&self, client: &reqwest::Client, expected: Result<Vec<u8>, u8>) {
+        let began = Instant::now();
+        while self.call(client, "Refresh", &[]).await != expected {
+            assert!(began.elapsed() < Duration::from_secs(60), "no call had the result {expected:?}");
+            tokio::time::sleep(Duration::from_millis(250)).await;
+        }
+    }
 }
 
 /// Encodes a short string or message as a protobuf field.
@@ -159,4 +168,47 @@ async fn an_autoscaler_resizes_only_its_own_cluster_within_its_bounds() {
     for body in [Vec::new(), vec![1, 0, 0, 0, 0], vec![0, 0, 0, 0, 9, 1], vec![0; 6]] {
         assert_eq!(setup.send(&client, "Refresh", body).await, Err(INVALID_ARGUMENT));
     }
+}
+
+#[tokio::test]
+async fn a_cluster_has_four_connections_and_loses_them_when_it_is_deleted() {
+    let setup = Setup::start();
+    let (own, other) = (setup.cluster("own", true), setup.cluster("other", true));
+    let mut clients = Vec::from_iter((0..5).map(|_| setup.client(&own, &format!("autoscaler:{own}"))));
+    let fifth = clients.pop().unwrap();
+    for client in &clients {
+        assert_eq!(setup.call(client, "Refresh", &[]).await, Ok(Vec::new()));
+    }
+    assert_eq!(setup.call(&fifth, "Refresh", &[]).await, Err(0));
+    let neighbour = setup.client(&other, &format!("autoscaler:{other}"));
+    assert_eq!(setup.call(&neighbour, "Refresh", &[]).await, Ok(Vec::new()));
+    clients.pop();
+    setup.await_result(&fifth, Ok(Vec::new())).await;
+
+    assert!(send(&setup.member.address, "DELETE", "/v1/clusters/own", "").0.contains(" 204"));
+    // On an open connection, a call would get a gRPC status.
+    setup.await_result(&fifth, Err(0)).await;
+    assert_eq!(setup.call(&neighbour, "Refresh", &[]).await, Ok(Vec::new()));
+}
+
+#[tokio::test]
+async fn the_shipped_load_balancer_passes_client_certificates_through() {
+    let Some(haproxy) = find_tool("haproxy") else { return println!("SKIPPED: this test needs the package haproxy") };
+    let mut setup = Setup::start();
+    let own = setup.cluster("own", true);
+    let [api, front, down] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
+    let arguments = ["-db", "-f", "../deploy/haproxy.cfg"].map(str::to_owned).to_vec();
+    let mut balancer = Program::new("haproxy", &haproxy, arguments, setup.directory.path().join("haproxy.log"));
+    for (prefix, addresses) in
+        [("JEROBOAM", [&api, &down, &setup.member.address, &down]), ("JEROBOAM_AUTOSCALER", [&front, &down, &setup.address, &down])]
+    {
+        for (name, address) in ["FRONT", "1", "2", "3"].into_iter().zip(addresses) {
+            balancer.set_environment(&format!("{prefix}_{name}"), Some(address));
+        }
+    }
+    balancer.start().unwrap();
+    setup.address = front;
+    setup.await_result(&setup.client(&own, &format!("autoscaler:{own}")), Ok(Vec::new())).await;
+    assert_eq!(setup.call(&setup.anonymous().build().unwrap(), "Refresh", &[]).await, Err(0));
+    balancer.kill().await.unwrap();
 }

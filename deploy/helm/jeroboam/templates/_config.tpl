@@ -12,6 +12,11 @@
 {{- end -}}
 {{- end }}
 
+{{/* The address at which clusters reach the autoscaler's port; empty if the members do not serve it. */}}
+{{- define "jeroboam.autoscaler" -}}
+{{- dig "autoscaler" "advertise" "" .Values.config | default "" -}}
+{{- end }}
+
 {{/* jeroboam.toml. Values are written as JSON, because toToml would turn every integer into a float. */}}
 {{- define "jeroboam.config" -}}
 {{- $peers := list -}}
@@ -30,9 +35,15 @@
   "discovery.listen" (printf "%s:9513" .Values.listenHost)
   "discovery.peers" $peers
 -}}
+{{- if include "jeroboam.autoscaler" . -}}
+{{- if not (or $tls (dig "autoscaler" "tls_certificate" "" .Values.config)) -}}
+{{- fail "config.autoscaler.advertise needs tls.existingSecret or config.autoscaler.tls_certificate" -}}
+{{- end -}}
+{{- $_ := set $fixed "autoscaler.listen" (printf "%s:9514" .Values.listenHost) -}}
+{{- end -}}
 {{- $given := dict -}}
 {{- include "jeroboam.flatten" (dict "from" .Values.config "into" $given "prefix" "") -}}
-{{- range concat (keys $fixed) (list "api.advertise" "peer.advertise") -}}
+{{- range concat (keys $fixed) (list "api.advertise" "peer.advertise" "autoscaler.listen") -}}
 {{- if hasKey $given . -}}
 {{- fail (printf "config.%s is set by the chart" .) -}}
 {{- end -}}

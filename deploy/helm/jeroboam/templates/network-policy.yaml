@@ -10,6 +10,9 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports: [{port: 9511}]
+    {{- if include "jeroboam.autoscaler" . }}
+    - ports: [{port: 9514}]
+    {{- end }}
     - ports: [{port: 9512}, {port: 9513}]
       from:
         - podSelector:

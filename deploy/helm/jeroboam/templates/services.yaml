@@ -11,6 +11,9 @@ spec:
   selector: {{- include "jeroboam.selector" . | nindent 4 }}
   ports:
     - {name: api, port: {{ .Values.service.port }}, targetPort: api}
+    {{- if include "jeroboam.autoscaler" . }}
+    - {name: autoscaler, port: {{ .Values.service.autoscalerPort | default 9514 }}, targetPort: autoscaler}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service

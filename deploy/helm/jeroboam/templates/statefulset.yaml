@@ -49,6 +49,9 @@ spec:
             - {name: api, containerPort: 9511}
             - {name: raft, containerPort: 9512}
             - {name: discovery, containerPort: 9513}
+            {{- if include "jeroboam.autoscaler" . }}
+            - {name: autoscaler, containerPort: 9514}
+            {{- end }}
           # A pod with an empty volume serves nothing until a quorum admits it, and a restart cannot speed that up. So this probe
           # only holds back the liveness probe, and in effect never gives up. A start that fails ends the process by itself.
           startupProbe:
