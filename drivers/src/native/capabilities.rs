@@ -7,7 +7,12 @@ use model::{
     nodegroup::NodeGroup,
 };
 
-use super::{MAX_NODES, NAME, describe, resolve, state::State};
+use super::{
+    MAX_NODES, NAME,
+    api_server::{self, ApiServer},
+    describe, resolve,
+    state::State,
+};
 use crate::{
     cloud::{
         capabilities::{self, KUBERNETES, desired},
@@ -38,7 +43,7 @@ pub(super) fn check(desired: &DesiredCluster, masters: u32) -> Result<(), Error>
     labels::etcd_volume(labels, desired.template.server_type == BARE_METAL)?;
     Placement::of(labels, false)?;
     LoadBalancer::of(labels)?;
-    Options::of(desired).map(drop)
+    ApiServer::of(labels, &Options::of(desired)?.api_server).map(drop)
 }
 
 impl Capabilities for NativeCapabilities {
@@ -71,7 +76,11 @@ impl Capabilities for NativeCapabilities {
     }
 
     fn honours(&self, subject: Subject<'_>, setting: Setting<'_>) -> bool {
-        setting != Setting::Field("discovery_url") && capabilities::honours(subject, setting)
+        match setting {
+            Setting::Field("discovery_url") => false,
+            Setting::Label(label) if api_server::honours(&subject.cluster.labels, label) => true,
+            _ => capabilities::honours(subject, setting),
+        }
     }
 
     fn own_subnet(&self, subject: Subject<'_>) -> Option<Cidr> {

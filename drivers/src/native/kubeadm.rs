@@ -56,17 +56,19 @@ impl Configuration<'_> {
         // kubeadm always creates a token, which no node uses.
         (init["localAPIEndpoint"], init["bootstrapTokens"]) = (self.local_endpoint(), json!([{"ttl": "1m"}]));
         let options = &self.config.options;
+        let api_server = [&self.config.api_server.flags[..], &options.api_server].concat();
         let mut cluster = json!({
             "apiVersion": API_VERSION, "kind": "ClusterConfiguration", "clusterName": self.cluster, "kubernetesVersion": self.version,
             "controlPlaneEndpoint": format!("{}:{}", self.endpoint, self.config.api_port),
             "imageRepository": if options.registry.is_empty() { "registry.k8s.io" } else { &options.registry },
             "encryptionAlgorithm": "ECDSA-P256", "networking": {"podSubnet": options.pods, "serviceSubnet": options.services},
-            "apiServer": {"extraArgs": arguments(&options.api_server, &[("profiling", "false")])},
+            "apiServer": {"extraArgs": arguments(&api_server, &[("profiling", "false")])},
             "controllerManager": {
                 "extraArgs": arguments(&options.controller_manager, &[("cluster-signing-cert-file", "/etc/kubernetes/pki/signer.crt")]),
             },
             "scheduler": {"extraArgs": arguments(&options.scheduler, &[])},
         });
+        self.config.api_server.mount(&mut cluster["apiServer"]);
         if !is_shared {
             let public = [self.public_endpoint, self.slot.addresses.floating.as_deref()].into_iter().flatten();
             cluster["apiServer"]["certSANs"] = ["127.0.0.1", "localhost"].into_iter().chain(public).collect();

@@ -14,6 +14,7 @@
 //! * A worker that has booted is removed only if the conductor names it, or its group has too many.
 //! * A node that has failed ends only the operations that wait for it.
 
+mod api_server;
 mod capabilities;
 mod describe;
 mod join;

@@ -9,6 +9,7 @@ use openstack::{Collection, Session, cinder, glance, neutron, nova};
 
 use super::{
     NAME, Settings,
+    api_server::ApiServer,
     state::{Config, Machine},
 };
 use crate::{
@@ -90,6 +91,7 @@ pub(super) async fn config(
         volume_zones,
         region: cloud.region.clone().unwrap_or_default(),
         proxies: [&template.http_proxy, &template.https_proxy, &template.no_proxy].map(|value| value.clone().unwrap_or_default()),
+        api_server: ApiServer::of(&spec.labels, &options.api_server)?,
         options: options.with_addons(&addons),
         addons,
         needs_trust: catalog.calls_cloud(desired, cloud)?,

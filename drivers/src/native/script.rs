@@ -5,6 +5,7 @@ use model::cluster_secrets::Purpose;
 use secrets::Secret;
 
 use super::{
+    api_server::AUDIT_POLICY,
     join::LIFETIME,
     kubeadm::Configuration,
     state::{self, Slot, State},
@@ -53,6 +54,7 @@ pub(super) async fn render(
             .map_err(|_| Error::Refused("the keys of the cluster's masters cannot be read".to_owned()))?;
         files.extend(keys.iter().map(|(name, key)| hold(name, key)));
         files.push(hold("addons", &config.addons.manifest));
+        files.extend(config.api_server.audit_policy().map(|policy| hold(AUDIT_POLICY, &policy)));
         files.extend([hold("init.yaml", &kubeadm.init(false)?), hold("shared.yaml", &kubeadm.init(true)?)]);
     }
     files.extend(credentials(&authority, slot, store.wall_ms())?.iter().map(|(name, text)| hold(name, text)));

@@ -11,6 +11,7 @@ use infrastructure::{
 use model::ledger::{LedgerRow, TOKEN_PREFIX};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
+use super::api_server::ApiServer;
 use crate::{
     cloud::{addons::Plan, kubeadm::Options},
     error::Error,
@@ -111,6 +112,8 @@ pub(super) struct Config {
     /// `http_proxy`, `https_proxy` and `no_proxy`.
     pub proxies: [String; 3],
     pub options: Options,
+    #[serde(default, skip_serializing_if = "ApiServer::is_empty")]
+    pub api_server: ApiServer,
     pub addons: Plan,
     /// Whether an add-on calls the cloud, so that the masters get the trust.
     pub needs_trust: bool,

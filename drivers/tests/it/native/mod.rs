@@ -67,6 +67,25 @@ async fn masters_boot_one_at_a_time_and_only_they_get_keys() {
 }
 
 #[tokio::test]
+async fn every_master_gets_the_flags_and_files_for_oidc_and_the_audit_log() {
+    let mut world = World::new(3, 1).await;
+    let labels = [("oidc_issuer_url", "https://id.example"), ("oidc_client_id", "kubectl"), ("audit_log_enabled", "true")];
+    world.desired.spec.labels.extend(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    world.create().await.unwrap();
+    assert_eq!(world.scripts.len(), 4);
+    for script in &world.scripts {
+        let is_master = setting(script, "PREFIX") == "master";
+        assert_eq!(script.contains("hold audit-policy.yaml"), is_master);
+        // Once for the first master's own start, and once for the configuration that the others start from.
+        for part in
+            [r#""value":"https://id.example""#, r#""hostPath":"/var/log/kubernetes/audit""#, r#""hostPath":"/etc/jeroboam/cloud.crt""#]
+        {
+            assert_eq!(script.matches(part).count(), if is_master { 2 } else { 0 }, "{part}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_token_serves_one_node_until_it_has_booted() {
     let world = World::new(1, 1).await;
     start_servers(&world).await;

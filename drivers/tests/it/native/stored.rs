@@ -16,6 +16,7 @@ use super::world::{World, group, setting};
 async fn current_rows() -> BTreeMap<String, Value> {
     let mut world = World::new(3, 1).await;
     let labels = [("etcd_volume_size", "1"), ("boot_volume_size", "2"), ("kubelet_options", "--v=2"), ("auto_scaling_enabled", "true")];
+    let labels = labels.into_iter().chain([("audit_log_enabled", "true")]);
     world.desired.spec.labels.extend(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
     world.create_for_rotation().await;
     let mark = drivers::Mark { cluster: world.desired.id, epoch: 1, operation: uuid::Uuid::from_u128(100).into() };
