@@ -13,6 +13,7 @@
 //! * **Only IDs that the committed ledger has condemned are deleted**, and condemnation is final. A name is no evidence. Once an intent has
 //!   its ID, another resource with the same mark is a foreign copy. Borrowed resources are never condemned.
 //! * **A failed request never means absence.** Only a 404 for the ID does, after the service has answered a list request.
+//! * **Only a pass that has read everything is settled.** Until then, passes share their listings of ready resources in a [`Cache`].
 //! * **A server or load balancer that has been ready is never replaced here.** Its failure is reported; healing has the brakes.
 //!
 //! Rules, pool members, router interfaces and the associations of floating IPs have no entries: they disappear with their parent, and a
@@ -20,6 +21,7 @@
 //!
 //! This crate knows nothing of Kubernetes or Raft. Reading order: `spec`, `role`, `ledger`, `observation`, `plan`, `client`, `reconciler`.
 
+mod cache;
 mod client;
 mod ledger;
 mod observation;
@@ -29,6 +31,7 @@ mod report;
 mod role;
 pub mod spec;
 
+pub use cache::Cache;
 pub use client::{Marked, marked};
 pub use ledger::{Change, Entry, Failure, InvalidChange, Ledger, State};
 pub use reconciler::{Owner, Reconciler};

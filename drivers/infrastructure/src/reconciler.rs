@@ -1,12 +1,13 @@
 //! One pass: observe, plan, commit, call, commit.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream};
 use openstack::{Error, Session};
 use tokio::time::Instant;
 
 use crate::{
+    cache::Cache,
     client::{CONCURRENT, Client},
     ledger::{Change, Entry, InvalidChange, Ledger},
     plan::{Action, Plan, plan, plan_repairs},
@@ -35,7 +36,7 @@ pub trait Owner: Sync {
     fn commit(&self, changes: Vec<Change>) -> impl Future<Output = Result<Ledger, Self::Error>> + Send;
 }
 
-/// Reconciles one cluster's resources with its spec. It keeps no state, and a pass may be dropped at any point.
+/// Reconciles one cluster's resources with its spec. It keeps no state itself, and a pass may be dropped at any point.
 #[derive(Clone, Copy, Debug)]
 pub struct Reconciler<'a> {
     client: Client<'a>,
@@ -55,20 +56,32 @@ impl<'a> Reconciler<'a> {
         Self { client: Client { session, cluster } }
     }
 
-    /// Makes one pass from the committed `ledger`. Without a spec, it deletes everything that the cluster has created.
+    /// Makes one pass from the committed `ledger`. Without a spec, it deletes everything that the cluster has created. `cache` is
+    /// the one that the cluster's last pass has left, or an empty one.
     ///
     /// # Errors
     /// Fails only if a commit does. The cloud's failures are in the report.
-    pub async fn pass<O: Owner>(&self, owner: &O, spec: Option<&Spec>, ledger: &Ledger) -> Result<Report, O::Error> {
-        let has_vacancy = spec.is_some_and(|spec| spec.roles().iter().any(|role| ledger.live(role).is_none()));
+    pub async fn pass<O: Owner>(&self, owner: &O, spec: Option<&Spec>, ledger: &Ledger, cache: &mut Cache) -> Result<Report, O::Error> {
         // From before the observation, so that a slow one cannot make a resource seem overdue.
         let now_ms = owner.now_ms();
-        let observation = self.client.observe(ledger, has_vacancy).await;
-        let Plan { changes, actions, mut report } = plan(self.client.cluster, spec, ledger, &observation, now_ms)?;
+        let known = cache.take(ledger, now_ms);
+        let is_unchecked = |role: &Role| ledger.live(role).is_none() && !known.has_admitted(role);
+        let with_quota = spec.is_some_and(|spec| spec.roles().iter().any(is_unchecked));
+        let mut observation = self.client.observe(ledger, known.listings().clone(), with_quota).await;
+        let mut planned = plan(self.client.cluster, spec, ledger, &observation, now_ms)?;
+        if planned.report.is_settled() && !known.listings().is_empty() {
+            observation.listings.retain(|kind, _| !known.listings().contains_key(kind));
+            observation = self.client.observe(ledger, observation.listings, with_quota).await;
+            planned = plan(self.client.cluster, spec, ledger, &observation, now_ms)?;
+        }
+        let Plan { changes, actions, mut admitted, mut report } = planned;
+        // The plan itself may have vacated a role, whose resource still counts against the quota.
+        admitted.retain(|role| ledger.live(role).is_none());
 
         let deadline = Instant::now() + SEND_WINDOW;
         let committed = if changes.is_empty() { None } else { Some(owner.commit(changes).await?) };
         let ledger = committed.as_ref().unwrap_or(ledger);
+        let changed = actions.values().flatten().filter_map(|(serial, _)| Some(ledger.entry(*serial)?.role.kind())).collect();
         let perform = |(serial, action): (u64, Action)| async move {
             match ledger.entry(serial) {
                 Some(entry) if Instant::now() < deadline => self.perform(owner, spec, entry, &action).await,
@@ -78,8 +91,9 @@ impl<'a> Reconciler<'a> {
         };
         let services =
             actions.into_values().map(|actions| stream::iter(actions).map(perform).buffer_unordered(CONCURRENT).collect::<Vec<_>>());
-        let mut changes = Vec::new();
+        let (mut changes, mut has_failed) = (Vec::new(), false);
         for outcome in join_all(services).await.into_iter().flatten() {
+            has_failed |= outcome.problem.is_some();
             changes.extend(outcome.changes);
             report.problems.extend(outcome.problem);
             report.progressed |= outcome.has_succeeded;
@@ -87,13 +101,17 @@ impl<'a> Reconciler<'a> {
         if !changes.is_empty() {
             owner.commit(changes).await?;
         }
+        // A call may have failed because a cached resource is gone, or the quota has been used up meanwhile.
+        if !has_failed && !report.is_settled() {
+            *cache = known.after(observation, &changed, admitted);
+        }
         Ok(report)
     }
 
     /// Repairs rules, pool members, the router's interface and the targets of floating IPs, and nothing that has an entry. Returns the
     /// roles that it has repaired, and the problems.
     pub async fn repair(&self, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Vec<Result<Role, Problem>> {
-        let (actions, problems) = plan_repairs(spec, ledger, &self.client.observe(ledger, false).await, now_ms);
+        let (actions, problems) = plan_repairs(spec, ledger, &self.client.observe(ledger, BTreeMap::new(), false).await, now_ms);
         let mut results: Vec<_> = problems.into_iter().map(Err).collect();
         for (serial, action) in actions {
             let Some(Entry { role, id: Some(id), .. }) = ledger.entry(serial) else { continue };

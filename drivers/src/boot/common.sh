@@ -175,8 +175,7 @@ ExecStart=$(command -v iptables) -w -t raw -I PREROUTING -d 169.254.169.254 -j D
 [Install]
 WantedBy=multi-user.target
 UNIT
-    systemctl daemon-reload
-    systemctl enable -q --now jeroboam-shield
+    systemctl enable -q --no-reload --now jeroboam-shield
 }
 
 # By whom the cloud's services are trusted to be vouched for: the system's authorities, and its own.

@@ -51,7 +51,7 @@ prepare_host() {
     modprobe -a overlay br_netfilter vxlan
     sysctl -q -p /etc/sysctl.d/99-jeroboam.conf
     install_ca
-    systemctl enable -q kubelet
+    systemctl enable -q --no-reload kubelet
 }
 
 # start_containerd [DIRECTORY]: the directory is moved to the node's volume first.
@@ -72,7 +72,7 @@ start_containerd() {
             >"/etc/containerd/certs.d/$INSECURE_REGISTRY/hosts.toml"
     fi
     systemctl daemon-reload
-    systemctl enable -q --now containerd
+    systemctl enable -q --no-reload --now containerd
     await 120 containerd ctr version
 }
 

@@ -15,6 +15,7 @@
 //! * A node that has failed ends only the operations that wait for it.
 
 mod api_server;
+mod caches;
 mod capabilities;
 mod describe;
 mod join;
@@ -48,6 +49,7 @@ use tokio::time::Instant;
 
 pub use self::{capabilities::NativeCapabilities, settings::Settings};
 use self::{
+    caches::Caches,
     owner::Owner,
     progress::Verdict,
     resolve::failed,
@@ -96,6 +98,7 @@ struct Native {
     transport: Arc<dyn Transport>,
     tenants: Tenants<Session>,
     sweep: Sweep<TaggedResource>,
+    caches: Caches,
 }
 
 impl Native {
@@ -106,7 +109,7 @@ impl Native {
         let transport: Arc<dyn Transport> = Arc::new(Throttle::new(Arc::new(CallerTransport(wire)), rate));
         let session =
             Session::new(&cloud.auth_url, cloud.credentials.clone(), Arc::clone(&transport)).at(cloud.interface, cloud.region.clone());
-        Ok(Self { settings, session, transport, tenants: Tenants::default(), sweep: Sweep::default() })
+        Ok(Self { settings, session, transport, tenants: Tenants::default(), sweep: Sweep::default(), caches: Caches::default() })
     }
 
     fn session(&self, project: &str) -> Result<Arc<Session>, Error> {
@@ -116,7 +119,7 @@ impl Native {
 
     async fn edit(&self, mark: &Mark, cluster: &DesiredCluster, edit: Edit<'_>) -> Result<Progress<Provisioned>, Error> {
         let session = self.session(&cluster.project_id)?;
-        let call = Box::pin(async { Step::begin(&session, &self.settings, mark, cluster).await?.run(edit).await });
+        let call = Box::pin(async { Step::begin(&session, &self.settings, mark, cluster).await?.run(edit, &self.caches).await });
         Ok(match with_timeout(limit::PROVISION, "respond to one pass over the cluster's resources", call).await? {
             Progress::Done(state) => Progress::Done(require(describe::provisioned(cluster, &state))?),
             Progress::Working { poll_after } => Progress::Working { poll_after },
@@ -218,7 +221,7 @@ impl Provisioner for Native {
 
     async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         let session = self.session(&cluster.project_id)?;
-        let call = Box::pin(async { Step::begin(&session, &self.settings, mark, cluster).await?.delete().await });
+        let call = Box::pin(async { Step::begin(&session, &self.settings, mark, cluster).await?.delete(&self.caches).await });
         with_timeout(limit::PROVISION, "respond to one pass over the cluster's resources", call).await
     }
 

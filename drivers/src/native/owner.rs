@@ -12,6 +12,7 @@ use secrets::Secret;
 
 use super::{
     Settings,
+    caches::Caches,
     state::{Boot, HEAD, State, Token},
     user_data,
 };
@@ -92,9 +93,12 @@ impl<'a> Owner<'a> {
     }
 
     /// Makes one pass from the saved state. Without a spec, it deletes everything.
-    pub(super) async fn pass(&self, session: &Session, spec: Option<&Spec>) -> Result<Report, Error> {
+    pub(super) async fn pass(&self, session: &Session, caches: &Caches, spec: Option<&Spec>) -> Result<Report, Error> {
         let (cluster, ledger) = (self.cluster.to_string(), self.stored().state.ledger.clone());
-        Reconciler::new(session, &cluster).pass(self, spec, &ledger).await
+        let mut cache = caches.take(self.cluster, self.epoch);
+        let report = Reconciler::new(session, &cluster).pass(self, spec, &ledger, &mut cache).await?;
+        caches.put(self.cluster, self.epoch, cache, self.store.now_ms());
+        Ok(report)
     }
 }
 

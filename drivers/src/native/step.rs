@@ -8,7 +8,9 @@ use openstack::{Session, nova};
 use secrets::Secret;
 
 use super::{
-    MAX_NODES, Settings, capabilities,
+    MAX_NODES, Settings,
+    caches::Caches,
+    capabilities,
     owner::Owner,
     progress::Verdict,
     resolve::{self, failed},
@@ -67,7 +69,7 @@ impl<'a> Step<'a> {
     }
 
     /// Returns the cluster's records once the change is complete.
-    pub(super) async fn run(mut self, edit: Edit<'_>) -> Result<Progress<State>, Error> {
+    pub(super) async fn run(mut self, edit: Edit<'_>, caches: &Caches) -> Result<Progress<State>, Error> {
         if matches!(edit, Edit::Create) && self.state.config.is_none() {
             capabilities::check(self.desired, model::nodegroup::query::counts(&self.desired.groups).masters)?;
             self.state.config = Some(resolve::config(self.session, self.settings, self.desired, self.state.head.public_key.take()).await?);
@@ -77,7 +79,7 @@ impl<'a> Step<'a> {
         self.edit(edit).await?;
         let (mut state, mut poll_after) = (self.owner.save(self.state, self.keys).await?, self.settings.cloud.poll);
         if state.head.settled_ms.is_none_or(|settled_ms| self.now_ms.saturating_sub(settled_ms) >= RECHECK_MS) {
-            let report = self.owner.pass(self.session, Some(&spec::of(&state, state.require_config()?))).await?;
+            let report = self.owner.pass(self.session, caches, Some(&spec::of(&state, state.require_config()?))).await?;
             state = self.owner.state();
             state.record(&report, self.now_ms);
             state = self.owner.save(state, None).await?;
@@ -91,7 +93,7 @@ impl<'a> Step<'a> {
     }
 
     /// Makes one pass of the cluster's deletion.
-    pub(super) async fn delete(mut self) -> Result<Progress<()>, Error> {
+    pub(super) async fn delete(mut self, caches: &Caches) -> Result<Progress<()>, Error> {
         // The load balancers of services may outlast the ledger's resources.
         if self.state.ledger.is_empty() && !self.state.head.initialized {
             return Ok(Progress::Done(()));
@@ -99,7 +101,7 @@ impl<'a> Step<'a> {
         self.state.slots.clear();
         self.state.config = None;
         self.owner.save(self.state, None).await?;
-        let report = self.owner.pass(self.session, None).await?;
+        let report = self.owner.pass(self.session, caches, None).await?;
         let mut state = self.owner.state();
         state.record(&report, self.now_ms);
         let state = self.owner.save(state, None).await?;

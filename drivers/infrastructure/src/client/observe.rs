@@ -20,13 +20,14 @@ const IDS_PER_REQUEST: usize = 150;
 const MARKS_PER_REQUEST: usize = 20;
 
 impl Client<'_> {
-    /// One kind's failure leaves the others' results.
-    pub(crate) async fn observe(&self, ledger: &Ledger, with_quota: bool) -> Observation {
+    /// Reads the kinds that are not `known`. One kind's failure leaves the others' results.
+    pub(crate) async fn observe(&self, ledger: &Ledger, known: BTreeMap<Kind, Listing>, with_quota: bool) -> Observation {
         let mut by_kind: BTreeMap<Kind, Vec<&Entry>> = BTreeMap::new();
         ledger.entries().for_each(|entry| by_kind.entry(entry.role.kind()).or_default().push(entry));
+        by_kind.retain(|kind, _| !known.contains_key(kind));
         let listings = join_all(by_kind.iter().map(|(kind, entries)| self.listing(*kind, entries)));
         let (listings, available) = tokio::join!(listings, async { if with_quota { self.available().await } else { BTreeMap::new() } });
-        let mut observation = Observation { available, ..Observation::default() };
+        let mut observation = Observation { listings: known, available, ..Observation::default() };
         for (kind, result) in by_kind.into_keys().zip(listings) {
             match result {
                 Ok(listing) => drop(observation.listings.insert(kind, listing)),

@@ -57,6 +57,10 @@ fn health(kind: Kind, json: &Value) -> Health {
         }),
         (Kind::Server, "SOFT_DELETED") => Health::Failed("it was deleted, and can still be restored".to_owned()),
         (Kind::Balancer, "PENDING_DELETE") | (Kind::Volume, "deleting") => Health::Deleting,
+        // The task tells a wait for the scheduler from one for the network or the image.
+        (Kind::Server, "BUILD") => {
+            Health::Busy(text(&json["OS-EXT-STS:task_state"]).map_or_else(|| status.to_owned(), |task| format!("{status} ({task:.40})")))
+        }
         (Kind::Server | Kind::Balancer | Kind::Volume, _) => Health::Busy(status.to_owned()),
         // A port or floating IP is DOWN until its server runs.
         _ => Health::Ready,

@@ -1,6 +1,6 @@
 //! Intends a resource for each vacant role whose prerequisites are ready.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Action, Planner};
 use crate::{
@@ -14,7 +14,8 @@ const FIRST_BACKOFF_MS: u64 = 2000;
 const MAX_BACKOFF_MS: u64 = 60_000;
 
 impl Planner<'_> {
-    pub(super) fn create(&mut self, spec: &Spec) -> Result<(), InvalidChange> {
+    /// Returns the roles that fit into the quota, and have to wait.
+    pub(super) fn create(&mut self, spec: &Spec) -> Result<BTreeSet<Role>, InvalidChange> {
         let mut vacant = Vec::new();
         for role in spec.roles() {
             if let Some(failure) = self.ledger.failures().get(&role) {
@@ -35,14 +36,22 @@ impl Planner<'_> {
         let shares_port = |role: &Role| matches!(role, Role::Server(node) if spec.is_permanent(node));
         let mut unique = self.entries(&[State::Condemned]);
         unique.retain(|entry| matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp) || shares_port(&entry.role));
-        for role in self.within_quota(spec, vacant) {
-            if !self.has_room(&role) || self.fate_sharing(&role).iter().any(|role| self.is_backing_off(role)) {
-                self.wait(&role);
-            } else if unique.iter().all(|entry| entry.role != role) {
-                self.intend(spec, role)?;
+        let admitted = self.within_quota(spec, vacant);
+        for role in &admitted {
+            if !self.has_room(role) || self.awaits_server(role) || self.fate_sharing(role).iter().any(|role| self.is_backing_off(role)) {
+                self.wait(role);
+            } else if unique.iter().all(|entry| entry.role != *role) {
+                self.intend(spec, role.clone())?;
             }
         }
-        Ok(())
+        Ok(admitted.into_iter().filter(|role| self.ledger.live(role).is_none()).collect())
+    }
+
+    /// A floating IP is not needed before cloud-init has run. Earlier, it would compete with Nova for Neutron, and be lost with a failed
+    /// build.
+    fn awaits_server(&self, role: &Role) -> bool {
+        let Role::Address(node) = role else { return false };
+        self.ledger.live(&Role::Server(node.clone())).is_some_and(|server| server.state != State::Ready)
     }
 
     /// The roles whose failure holds this one back. A node without a server needs no other resources, but can boot without its address.

@@ -47,6 +47,8 @@ pub(crate) struct Plan {
     pub changes: Vec<Change>,
     /// By the name of their service, with the serials of their entries.
     pub actions: BTreeMap<&'static str, Vec<(u64, Action)>>,
+    /// The roles that fit into the quota, and still have no entry.
+    pub admitted: BTreeSet<Role>,
     pub report: Report,
 }
 
@@ -62,13 +64,14 @@ pub(crate) fn plan(
     planner.resolve_intents(cluster)?;
     planner.review_resources()?;
     planner.delete()?;
+    let mut admitted = BTreeSet::new();
     if let Some(spec) = spec {
         planner.repair(spec);
-        planner.create(spec)?;
+        admitted = planner.create(spec)?;
     }
     let Planner { ledger, changes, actions, problems, pending, .. } = planner;
     let report = Report { pending, problems, ..Report::of(spec, &ledger, observation, now_ms) };
-    Ok(Plan { changes, actions, report })
+    Ok(Plan { changes, actions, admitted, report })
 }
 
 /// Plans only the calls that repair drift, which need no commit.

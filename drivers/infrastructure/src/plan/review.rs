@@ -18,6 +18,8 @@ const LATE_CALL_MS: u64 = 75_000;
 const TOMBSTONE_MS: u64 = 3_600_000;
 /// A resource that is not ready after this time has failed. Bare-metal servers and large images take tens of minutes.
 const BUILD_TIMEOUT_MS: u64 = 3_600_000;
+/// From this time on, users are told of a resource that is not ready.
+const SLOW_BUILD_MS: u64 = 300_000;
 /// Further entries wait for the next pass, so that a commit fits into one log entry.
 const MAX_CHANGES: usize = 1000;
 
@@ -88,6 +90,11 @@ impl Planner<'_> {
             Some(Health::Deleting) => "it was deleted before it was ready".to_owned(),
             Some(Health::Busy(status)) if self.age_ms(entry.recorded_ms) >= BUILD_TIMEOUT_MS => {
                 format!("its status was still {status} after {} minutes", BUILD_TIMEOUT_MS / 60_000)
+            }
+            Some(Health::Busy(status)) if self.age_ms(entry.recorded_ms) >= SLOW_BUILD_MS => {
+                self.problem(&entry.role, format!("its status is still {status} after more than {} minutes", SLOW_BUILD_MS / 60_000));
+                self.wait(&entry.role);
+                return Ok(());
             }
             Some(Health::Busy(_)) | None => {
                 self.wait(&entry.role);

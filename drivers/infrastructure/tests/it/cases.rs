@@ -1,6 +1,9 @@
 //! Single faults, each with the result that a user should see.
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use infrastructure::{Report, Role, Spec, Stage, State, spec::Tier};
 use serde_json::json;
@@ -45,6 +48,51 @@ async fn a_cluster_with_volumes_is_built_at_once_left_alone_and_deleted() {
     assert_eq!(stages(&world.pass(None).await.unwrap()), [Stage::Deleting; 3]);
     world.converge(None).await;
     assert!(world.owner.ledger().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_nova_is_read_while_only_servers_build_and_the_quota_is_read_once() {
+    let (world, mut spec) = (World::new(), spec(2));
+    spec.balancer = None;
+    let lines = Arc::new(Mutex::new(Vec::new()));
+    let seen = Arc::clone(&lines);
+    world.script(move |request, _| {
+        seen.lock().unwrap().push(request.line.clone());
+        Fate::Normal
+    });
+    world.run_for(Some(&spec), 6).await;
+    let first = std::mem::take(&mut *lines.lock().unwrap());
+    assert_eq!(first.iter().filter(|line| line.contains("/quotas/")).count(), 1, "{first:#?}");
+    assert_eq!(stages(&world.run_for(Some(&spec), 10).await), [Stage::Building; 3]);
+    let later = lines.lock().unwrap().clone();
+    assert!(!later.is_empty() && later.iter().all(|line| line.contains("/servers/detail")), "{later:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn drift_during_a_build_is_repaired_before_the_cluster_is_settled_or_within_half_a_minute() {
+    let has_rule = |world: &World| world.resource("security_groups", &Role::SecurityGroup(Tier::Masters)).to_string().contains(":2379");
+    for is_stuck in [false, true] {
+        let (world, spec) = (World::new(), spec(1));
+        world.run_for(Some(&spec), 6).await;
+        world.cloud(|cloud| cloud.retain_rules(|rule| rule["port_range_min"] != 2379));
+        assert!(!has_rule(&world));
+        if is_stuck {
+            world.inject("GET /compute", u32::MAX, Fate::Unreachable);
+            assert!(!world.run_for(Some(&spec), 30).await.is_settled());
+        } else {
+            world.converge(Some(&spec)).await;
+        }
+        assert!(has_rule(&world), "{is_stuck}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_prerequisite_that_is_deleted_while_it_is_cached_is_created_again() {
+    let (world, mut spec) = (World::new(), spec(0));
+    world.run_for(Some(&spec), 6).await;
+    world.remove("security_groups", &world.id(&Role::SecurityGroup(Tier::Workers)));
+    add_node(&mut spec, "worker", 0);
+    world.converge(Some(&spec)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -94,6 +142,27 @@ async fn a_failing_server_is_retried_alone_three_times_and_leaves_nothing() {
     world.script(|_, _| Fate::Normal);
     world.retry().await;
     assert_eq!(world.converge(Some(&spec)).await.nodes[&id("worker", 0)], report.nodes[&id("worker", 0)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_stays_in_its_build_is_named_after_five_minutes_and_replaced_after_sixty() {
+    let (world, spec) = (World::new(), spec(0));
+    world.run_for(Some(&spec), 6).await;
+    let role = Role::Server(id("master", 0));
+    let first = world.id(&role);
+    sleep(BUILD).await;
+    world.cloud(|cloud| {
+        let server = cloud.resources.find_mut("servers", &first).unwrap();
+        (server["status"], server["OS-EXT-STS:task_state"]) = (json!("BUILD"), json!("networking"));
+    });
+    assert_eq!(problems(&world.run_for(Some(&spec), 240).await), [""; 0]);
+    let named = ["server of master-0: its status is still BUILD (networking) after more than 5 minutes"];
+    assert_eq!(problems(&world.run_for(Some(&spec), 60).await), named);
+    // The fake would take any task for a deletion that is under way.
+    world.cloud(|cloud| cloud.resources.find_mut("servers", &first).unwrap()["OS-EXT-STS:task_state"].take());
+    sleep(Duration::from_secs(3300)).await;
+    world.converge(Some(&spec)).await;
+    assert_ne!(world.id(&role), first);
 }
 
 #[tokio::test(start_paused = true)]
@@ -167,6 +236,16 @@ async fn a_group_that_exceeds_the_quota_holds_up_no_other() {
     let report = world.settle(Some(&spec)).await;
     assert_eq!(problems(&report), ["the project's quota is too small: the node group large needs 2 instances (0 available)"]);
     assert_eq!(stages(&report), [Stage::Preparing, Stage::Preparing, Stage::Running, Stage::Running, Stage::Running]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_successor_of_a_failed_server_waits_for_its_quota() {
+    let (world, mut spec) = (World::new(), spec(0));
+    spec.balancer = None;
+    world.cloud(|cloud| cloud.quotas.insert("servers", 1));
+    world.inject("POST /compute/v2.1/servers ", 1, Fate::BuildFails);
+    world.converge(Some(&spec)).await;
+    assert_eq!(world.link.shared().changes.iter().filter(|line| line.starts_with("POST") && line.ends_with("/servers")).count(), 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use infrastructure::{Change, Ledger, Reconciler, Report, Role, Spec, Stage, State};
+use infrastructure::{Cache, Change, Ledger, Reconciler, Report, Role, Spec, Stage, State};
 use openstack::{Collection, Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, User, glance, neutron, nova};
 use tokio::time::{Instant, sleep};
 
@@ -18,9 +18,9 @@ fn session() -> Option<Session> {
 }
 
 async fn settle(session: &Session, owner: &Member, spec: Option<&Spec>) -> Report {
-    let end = Instant::now() + Duration::from_secs(300);
+    let (end, mut cache) = (Instant::now() + Duration::from_secs(300), Cache::default());
     loop {
-        let report = Reconciler::new(session, CLUSTER).pass(owner, spec, &owner.ledger()).await.unwrap();
+        let report = Reconciler::new(session, CLUSTER).pass(owner, spec, &owner.ledger(), &mut cache).await.unwrap();
         assert!(Instant::now() < end, "not settled: {report:#?}");
         if report.is_settled() {
             return report;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use infrastructure::{
-    Change, Owner, Reconciler, Report, Role, Spec,
+    Cache, Change, Owner, Reconciler, Report, Role, Spec,
     spec::{Network, Tier},
 };
 use openstack::{Credentials, Rate, Scope, Secret, Session, Throttle, User};
@@ -26,6 +26,7 @@ pub(crate) struct World {
     pub link: Link,
     pub owner: Member,
     session: Arc<Session>,
+    cache: Arc<tokio::sync::Mutex<Cache>>,
     /// The resources of others by ID, as they must stay.
     foreign: BTreeMap<String, Value>,
 }
@@ -41,12 +42,12 @@ impl World {
     pub(crate) fn new() -> Self {
         let owner = Member::first();
         let link = Link::new(owner.log.clone());
-        Self { session: session(&link), link, owner, foreign: BTreeMap::new() }
+        Self { session: session(&link), link, owner, cache: Arc::default(), foreign: BTreeMap::new() }
     }
 
     /// Another member takes over. Clones of this world remain the former owner.
     pub(crate) fn fail_over(&mut self) {
-        (self.owner, self.session) = (self.owner.successor(), session(&self.link));
+        (self.owner, self.session, self.cache) = (self.owner.successor(), session(&self.link), Arc::default());
     }
 
     pub(crate) fn cloud<T>(&self, access: impl FnOnce(&mut Cloud) -> T) -> T {
@@ -116,7 +117,8 @@ impl World {
     }
 
     pub(crate) async fn pass(&self, spec: Option<&Spec>) -> Result<Report, CommitError> {
-        let report = Reconciler::new(&self.session, CLUSTER).pass(&self.owner, spec, &self.owner.ledger()).await;
+        let mut cache = self.cache.lock().await;
+        let report = Reconciler::new(&self.session, CLUSTER).pass(&self.owner, spec, &self.owner.ledger(), &mut cache).await;
         if !report.as_ref().is_ok_and(|report| report.progressed || report.is_settled()) {
             sleep(POLL).await;
         }
