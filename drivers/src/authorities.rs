@@ -75,6 +75,12 @@ impl CertificateAuthorities {
         }
     }
 
+    /// Returns the pending CA's certificate, if a rotation is in progress. That needs neither the master key nor Barbican.
+    pub fn coming_certificate(&self, purpose: Purpose) -> Option<&str> {
+        let found = self.cluster_secrets.as_ref()?.coming.iter().find(|authority| authority.purpose() == purpose)?;
+        Some(&found.certificate)
+    }
+
     /// Decrypts the pending CA, if a rotation is in progress.
     ///
     /// # Errors

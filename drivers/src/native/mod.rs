@@ -39,7 +39,6 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use model::{
     cluster::master::MIN_MASTERS,
-    cluster_secrets::Purpose,
     operation::Kind,
     peer::join::{JoinRequest, JoinResponse},
     template::TemplateSpec,
@@ -47,7 +46,6 @@ use model::{
 use openstack::{HttpTransport, Limits, Rate, Session, Throttle, Transport, keystone, nova};
 use tokio::time::Instant;
 
-pub use self::{capabilities::NativeCapabilities, settings::Settings};
 use self::{
     caches::Caches,
     owner::Owner,
@@ -55,6 +53,7 @@ use self::{
     resolve::failed,
     step::{Edit, Step},
 };
+pub use self::{capabilities::NativeCapabilities, settings::Settings};
 use crate::{
     caller::CallerTransport,
     cloud::{
@@ -151,28 +150,6 @@ impl Native {
         let key = nova::public_key(&session.at(cloud.interface, cloud.region.clone()), name).await.map_err(failed("the key pair"))?;
         state.head.public_key = Some(key.ok_or_else(|| Error::Refused(format!("the key pair {name:?} was not found")))?);
         owner.save(state, None).await.map(drop)
-    }
-
-    async fn rotate_ca(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
-        let missing = "cannot rotate credentials: driver openstack rotates only the Keystone trust, and trusts are not configured";
-        let new = cluster.authorities.coming(Purpose::Cluster).await?.ok_or_else(|| Error::Refused(missing.to_owned()))?;
-        let (owner, now_ms) = (Owner::load(cluster, mark.epoch, &self.settings).await?, cluster.ledger.store()?.now_ms());
-        let mut state = owner.state();
-        let address = self.api_address(cluster, &state)?;
-        state.advance_rotation(mark.operation.to_string(), rotation::fingerprint(new.certificate_pem()), now_ms)?;
-        state = owner.save(state, None).await?;
-        let silent = state.silent_nodes(now_ms);
-        if let Some(progress) = state.head.rotation.as_mut().filter(|_| !silent.is_empty()) {
-            let notified = tokio::time::timeout(limit::CHANGE, rotation::notify(cluster, &address, silent, now_ms)).await;
-            let error = notified.map_or_else(|_| Some("timed out".to_owned()), |result| result.err().map(|error| error.to_string()));
-            (progress.notified_ms, progress.problem) = (Some(now_ms), error.map(|error| format!("failed to notify a node: {error}")));
-            state = owner.save(state, None).await?;
-        }
-        match state.rotation_verdict(now_ms) {
-            Verdict::Working(_) => Ok(Progress::Working { poll_after: self.settings.cloud.poll }),
-            Verdict::Failed(reason) => Err(Error::Refused(reason)),
-            Verdict::Done => Ok(Progress::Done(())),
-        }
     }
 
     async fn marked(&self, project: String) -> Result<Vec<TaggedResource>, Error> {

@@ -20,7 +20,9 @@ use model::{
 use serde_json::json;
 
 use super::{
+    Native,
     join::MAX_WRITES,
+    owner::Owner,
     progress::{Verdict, summary},
     script,
     state::{self, Boot, Follower, HEAD, Rotation, Slot, State},
@@ -29,6 +31,9 @@ use crate::{
     desired::DesiredCluster,
     error::Error,
     kubernetes::{Client, client::Payload},
+    limit,
+    mark::Mark,
+    provision::Progress,
 };
 
 /// The time that the nodes have for one phase. A master waits up to 10 minutes for its API server.
@@ -45,13 +50,13 @@ impl Rotation {
 }
 
 /// Returns the digest that stands for a CA.
-pub(super) fn fingerprint(certificate: &str) -> String {
+fn fingerprint(certificate: &str) -> String {
     digest(certificate.trim())
 }
 
 impl State {
     /// Starts the rotation of `operation` unless it has begun, opens the nodes' tokens, and enters the second phase when it is due.
-    pub(super) fn advance_rotation(&mut self, operation: String, ca: String, now_ms: u64) -> Result<(), Error> {
+    fn advance_rotation(&mut self, operation: String, ca: String, now_ms: u64) -> Result<(), Error> {
         // A worker that has never booted is removed by the next change.
         for slot in self.slots.values().filter(|slot| slot.is_master() || slot.boot == Boot::Up) {
             let unreachable = || Error::Refused(format!("cannot rotate the CA: {} would not follow; replace that node first", slot.name()));
@@ -74,7 +79,7 @@ impl State {
     }
 
     /// Returns the names of the nodes that have made no request in this rotation, if it is time to notify them.
-    pub(super) fn silent_nodes(&self, now_ms: u64) -> Vec<String> {
+    fn silent_nodes(&self, now_ms: u64) -> Vec<String> {
         let is_due = |rotation: &&Rotation| rotation.notified_ms.is_none_or(|last_ms| now_ms.saturating_sub(last_ms) >= NOTIFY_MS);
         let Some(rotation) = self.head.rotation.as_ref().filter(is_due) else { return Vec::new() };
         self.following().filter(|(_, follower)| follower.operation != rotation.operation).map(|(slot, _)| slot.name()).collect()
@@ -100,8 +105,37 @@ impl State {
     }
 }
 
+impl Native {
+    /// Makes one call of a CA rotation.
+    pub(super) async fn rotate_ca(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        let missing = "cannot rotate credentials: driver openstack rotates only the Keystone trust, and trusts are not configured";
+        let new = cluster.authorities.coming_certificate(Purpose::Cluster).ok_or_else(|| Error::Refused(missing.to_owned()))?;
+        let (owner, now_ms) = (Owner::load(cluster, mark.epoch, &self.settings).await?, cluster.ledger.store()?.now_ms());
+        let (mut state, operation) = (owner.state(), mark.operation.to_string());
+        let address = self.api_address(cluster, &state)?;
+        if state.head.rotation.as_ref().is_none_or(|rotation| rotation.operation != operation) {
+            // A key that cannot be read fails the operation before any node is involved.
+            cluster.authorities.coming(Purpose::Cluster).await?;
+        }
+        state.advance_rotation(operation, fingerprint(new), now_ms)?;
+        state = owner.save(state, None).await?;
+        let silent = state.silent_nodes(now_ms);
+        if let Some(progress) = state.head.rotation.as_mut().filter(|_| !silent.is_empty()) {
+            let notified = tokio::time::timeout(limit::CHANGE, notify(cluster, &address, silent, now_ms)).await;
+            let error = notified.map_or_else(|_| Some("timed out".to_owned()), |result| result.err().map(|error| error.to_string()));
+            (progress.notified_ms, progress.problem) = (Some(now_ms), error.map(|error| format!("failed to notify a node: {error}")));
+            state = owner.save(state, None).await?;
+        }
+        match state.rotation_verdict(now_ms) {
+            Verdict::Working(_) => Ok(Progress::Working { poll_after: self.settings.cloud.poll }),
+            Verdict::Failed(reason) => Err(Error::Refused(reason)),
+            Verdict::Done => Ok(Progress::Done(())),
+        }
+    }
+}
+
 /// Annotates these Nodes through the API at `address`. One failure does not hold up the others.
-pub(super) async fn notify(desired: &DesiredCluster, address: &str, nodes: Vec<String>, now_ms: u64) -> Result<(), Error> {
+async fn notify(desired: &DesiredCluster, address: &str, nodes: Vec<String>, now_ms: u64) -> Result<(), Error> {
     let access = desired.authorities.access(desired.ledger.store()?.wall_ms(), Duration::from_secs(3600)).await?;
     let (client, patch) = (&Client::new(address, access)?, json!({"metadata": {"annotations": {"jeroboam.rotation": now_ms.to_string()}}}));
     let patch = &Payload::Merge(patch);

@@ -176,10 +176,11 @@ impl<'a> Step<'a> {
         let (desired, mut known) = (self.desired, std::mem::take(&mut self.state.head.shapes));
         for group in desired.groups.iter().filter(|group| slots::prefix(group) != MASTERS && !group.leaves()) {
             let (prefix, image) = (slots::prefix(group), resolve::image_of(desired, group));
-            let shape = match known.remove(&prefix) {
+            let shape_of = |machine: &Machine| Shape { flavor: machine.node.flavor.clone(), zone: machine.node.zone.clone() };
+            let shape = match known.remove(&prefix).or_else(|| self.state.of_group(&prefix).last().map(|slot| shape_of(&slot.machine))) {
                 Some(shape) => shape,
                 None => match resolve::machine(self.session, self.state.require_config()?, desired, group, image).await {
-                    Ok(Machine { node, .. }) => Shape { flavor: node.flavor, zone: node.zone },
+                    Ok(machine) => shape_of(&machine),
                     // An empty group whose flavor is gone holds up no other.
                     Err(Error::Refused(_)) => continue,
                     Err(error) => return Err(error),
