@@ -37,10 +37,14 @@ need() {
     done
 }
 
+# note_step SUBJECT: is called before a step that may take long.
+note_step() { :; }
+
 # await SECONDS WHAT COMMAND…: until the command succeeds.
 await() {
     local end=$((SECONDS + $1)) what="$2"
     shift 2
+    note_step "$what"
     until "$@" >/dev/null 2>&1; do
         [ "$SECONDS" -lt "$end" ] || fail "$what did not come up in time"
         sleep 2

@@ -1,6 +1,7 @@
 #!/bin/bash
 # The program in a node's user data. Without arguments, it redeems the node's token for the boot script, and runs that.
-# With SUCCESS or FAILURE and a reason, it reports the result of the boot. A CA rotation sets JOIN_TOKEN, and also uses POLL and a phase.
+# With SUCCESS or FAILURE and a reason, it reports the result of the boot. POLL and a step is a heartbeat.
+# A CA rotation sets JOIN_TOKEN, and uses POLL with a phase.
 
 folder=/etc/jeroboam
 # A token expires after this many seconds at the latest.

@@ -32,7 +32,7 @@ addon_grpc_files() {
 
 join_masters() {
     local peer address
-    await 1800 "the API server of another master" find_peer
+    await 300 "the API server of another master" find_peer
     # The certificates have this master's addresses, which the cluster's shared configuration lacks.
     run_kubeadm init phase certs all --config "$folder/init.yaml"
     for address in $PREDECESSORS "$ADDRESS"; do ADDRESS=$address remove_etcd_member "$peer"; done

@@ -1,6 +1,6 @@
 
 # A worker of the driver `openstack` joins with a short-lived certificate for its own name. The kubelet then requests one for its own key.
-# shellcheck shell=bash disable=SC2154 # common.sh defines $folder
+# shellcheck shell=bash disable=SC2154 # common.sh and the node's settings define these variables
 
 credentials() { echo "client-certificate: $folder/node.crt, client-key: $folder/node.key"; }
 
@@ -21,7 +21,8 @@ boot() {
         start_containerd /var/lib/containerd
         clean_up
         write_kubeconfig "$folder/discovery.conf" "$(endpoint)" "$(credentials)"
-        await 1800 "the API server" can_join
+        # In a new cluster, the first master is still booting.
+        await "$([ "$START" = init ] && echo 1800 || echo 300)" "the API server" can_join
         run_kubeadm join --config "$folder/join.yaml"
         touch "$folder/joined"
     fi

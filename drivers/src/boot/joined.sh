@@ -15,7 +15,19 @@ activate() {
 
 is_ready() { kubectl --kubeconfig /etc/kubernetes/kubelet.conf wait --for=condition=Ready "node/$(name)" --timeout=20s; }
 
+# Daemons wait for things too, and have no heartbeat.
+note_step() { [ -z "${heartbeat:-}" ] || echo "$1" >"$folder/step"; }
+
+# Reports the current step once a minute until this process ends, so that the owner can tell a slow node from a dead one.
+start_heartbeat() {
+    echo "its first step" >"$folder/step"
+    while sleep 60; do signal POLL "$(grep . "$folder/step" || echo "its next step")" >/dev/null || true; done &
+    heartbeat=$!
+    trap 'kill "$heartbeat" || true' EXIT
+}
+
 begin_boot() {
+    start_heartbeat
     check_image
     prepare_host
     # kubeadm's configuration names this directory, in which an image may have patches.

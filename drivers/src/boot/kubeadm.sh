@@ -121,6 +121,7 @@ join_configuration() {
 # run_kubeadm ARGUMENT…: its error becomes the cluster's status reason.
 run_kubeadm() {
     local output status=0
+    note_step "kubeadm $1"
     output=$(kubeadm "$@" 2>&1) || status=$?
     echo "$output"
     [ "$status" = 0 ] || fail "kubeadm $1 failed: $(grep -aiE 'error' <<<"$output" | tail -n 2)"

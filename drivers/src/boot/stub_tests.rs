@@ -1,11 +1,11 @@
-//! Runs the boot scripts of Mesos and of a single Docker Engine to their end, with stubs for systemd and for the image's programs.
+//! Runs the boot scripts of Mesos and of a single Docker Engine, and a node's heartbeat, with stubs for systemd and the image's programs.
 
 use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, process::Command};
 
 use certificates::CertificateAuthority;
 use tempfile::TempDir;
 
-use super::{MESOS, SWARM};
+use super::{COMMON, JOINED_NODE, MESOS, SWARM};
 
 /// The real programs that the scripts may use. Nothing else of the host is on their `PATH`.
 const TOOLS: [&str; 13] = ["bash", "cat", "chmod", "cp", "cut", "grep", "mkdir", "mv", "openssl", "python3", "sed", "seq", "tr"];
@@ -148,4 +148,22 @@ fn an_engine_with_a_ca_is_reached_only_through_the_tls_proxy() {
     let verify = ["verify", "-no_check_time", "-verify_ip", "10.0.0.5", "-CAfile", "ca.crt", "engine.pem"];
     let verified = Command::new("openssl").args(verify).current_dir(node.root.path().join("etc/jeroboam")).output().unwrap();
     assert!(verified.status.success(), "{verified:?}");
+}
+
+#[test]
+fn a_booting_node_reports_its_step_until_its_boot_ends() {
+    for (last, code) in [("true", 0), ("false", 1)] {
+        let node = Node::with(&[]);
+        let root = node.root.path().display();
+        let test = format!(
+            "sleep() {{ /bin/sleep 0.01; }}\nprepare() {{ :; }}\necho 'echo \"$*\" >>{root}/calls; exit 1' >\"$folder/join\"\n\
+             boot() {{ start_heartbeat; await 60 'the API server' awk '/API/ && ++n == 2 {{ f = 1 }} END {{ exit !f }}' {root}/calls; {last}; }}\nonce\n"
+        );
+        let script = [COMMON, JOINED_NODE].concat().replace("/etc/", &format!("{root}/etc/")) + &test;
+        // A heartbeat that went on would keep the pipes open.
+        let output = Command::new("/bin/bash").args(["-c", &script]).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        node.assert_called("POLL the API server");
+        assert_eq!(node.read("etc/jeroboam/reason").starts_with("failed: false"), code == 1, "a failed heartbeat is no failed boot");
+    }
 }

@@ -62,11 +62,12 @@ pub(super) fn inventory(state: &State) -> Inventory {
         },
         is_borrowed: entry.state == EntryState::Borrowed,
     };
+    let steps = state.steps();
     let node = |slot: &Slot| {
         let (stage, reason) = match (&slot.boot, slot.stage) {
             (Boot::Up, _) => ("joined", None),
             (Boot::Failed(reason), _) => ("failed", Some(reason.clone())),
-            (Boot::Waiting, Stage::Running) => ("booting", None),
+            (Boot::Waiting, Stage::Running) => ("booting", steps.get(&slot.id).cloned()),
             (Boot::Waiting, _) if slot.server.is_some() => ("building", None),
             (Boot::Waiting, _) => ("preparing", None),
         };

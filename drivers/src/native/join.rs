@@ -2,6 +2,8 @@
 //!
 //! A token belongs to one server. Its first use binds it to a secret of the node, so that node can repeat a request and no other can make
 //! one. The binding is committed before the script is sent, and so is every repetition: a revoked token fails that write.
+//!
+//! A request with a reason and no result is a heartbeat, which names the step that the boot is waiting for.
 
 use std::time::Duration;
 
@@ -14,7 +16,7 @@ use model::{
 
 use super::{
     rotation, script,
-    state::{self, Boot, CONFIG, Credential, HEAD, MASTERS, Slot, State, Token},
+    state::{self, Boot, CONFIG, Credential, HEAD, Heartbeat, MASTERS, Slot, State, Token},
 };
 use crate::{desired::DesiredCluster, error::Error};
 
@@ -22,8 +24,10 @@ use crate::{desired::DesiredCluster, error::Error};
 const UNCLAIMED: Duration = Duration::from_secs(2 * 3600);
 /// The time for which the node that has redeemed a token can use it.
 pub(super) const LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// The most log entries that the holder of a token can cause. A report of success is always recorded.
+/// The most log entries that the holder of a token can cause, beside its heartbeats. A report of success is always recorded.
 pub(super) const MAX_WRITES: u32 = 100;
+/// The least time between two recorded heartbeats. A node sends one per minute.
+const HEARTBEAT_MS: u64 = 50_000;
 
 pub(super) async fn respond(epoch: u64, desired: &DesiredCluster, request: &JoinRequest) -> Result<JoinResponse, Error> {
     let (store, name) = (desired.ledger.store()?, format!("{TOKEN_PREFIX}{}", request.token));
@@ -48,6 +52,7 @@ pub(super) async fn respond(epoch: u64, desired: &DesiredCluster, request: &Join
     match (request.succeeded, version(slot, &request.kubeadm_version)) {
         (Some(true), _) => boot = Boot::Up,
         (Some(false), _) => boot = Boot::Failed(request.reason.trim_start_matches(&format!("{}: ", slot.name())).to_owned()),
+        (None, _) if is_heartbeat(request) => {}
         (None, Err(reason)) => {
             (boot, response) = (Boot::Failed(reason.clone()), JoinResponse { outcome: JoinOutcome::Unfit.into(), text: reason })
         }
@@ -57,21 +62,29 @@ pub(super) async fn respond(epoch: u64, desired: &DesiredCluster, request: &Join
         }
         (None, Ok(_)) => {}
     }
-    if token.claim.is_none() || boot != token.boot || response.outcome() == JoinOutcome::Script {
-        if token.writes >= MAX_WRITES && boot != Boot::Up {
+    let (now_ms, is_change) = (store.now_ms(), token.claim.is_none() || boot != token.boot || response.outcome() == JoinOutcome::Script);
+    let is_awaited = boot == Boot::Waiting && slot.boot == Boot::Waiting;
+    if is_change || (is_awaited && token.heartbeat.as_ref().is_none_or(|last| now_ms.saturating_sub(last.at_ms) >= HEARTBEAT_MS)) {
+        if is_change && token.writes >= MAX_WRITES && boot != Boot::Up {
             return Ok(JoinOutcome::Denied.into());
         }
-        let token = Token { claim: Some(request.claim.clone()), boot, writes: token.writes.saturating_add(1), ..token };
+        let heartbeat = is_awaited.then(|| Heartbeat { at_ms: now_ms, step: request.reason.clone() });
+        let token =
+            Token { claim: Some(request.claim.clone()), boot, writes: token.writes.saturating_add(is_change.into()), heartbeat, ..token };
         let change = RowChange { name, expected_revision: Some(row.revision), value: Some(state::encode(&token)?) };
         store.write(desired.id, epoch, vec![change], None).await?;
     }
     Ok(response)
 }
 
+fn is_heartbeat(request: &JoinRequest) -> bool {
+    request.succeeded.is_none() && !request.reason.is_empty()
+}
+
 fn admits(token: &Token, request: &JoinRequest, now_ms: u64) -> bool {
     let age = Duration::from_millis(now_ms.saturating_sub(token.issued_ms));
     match &token.claim {
-        None => age < UNCLAIMED && request.succeeded.is_none(),
+        None => age < UNCLAIMED && request.succeeded.is_none() && !is_heartbeat(request),
         Some(claim) => age < LIFETIME && *claim == request.claim && (token.boot != Boot::Up || request.succeeded == Some(true)),
     }
 }

@@ -121,7 +121,7 @@ impl infrastructure::Owner for Owner<'_> {
         for change in changes {
             let Change::Intend { serial, role: Role::Server(node), .. } = change else { continue };
             let secret = Secret::password().map_err(|error| Error::Broken(error.to_string()))?;
-            let token = Token { node, serial, issued_ms: now_ms, claim: None, boot: Boot::Waiting, writes: 0 };
+            let token = Token { node, serial, issued_ms: now_ms, claim: None, boot: Boot::Waiting, writes: 0, heartbeat: None };
             state.tokens.insert(digest(secret.text().unwrap_or_default()), token);
             self.stored().tokens.insert(serial, secret);
         }

@@ -1,15 +1,15 @@
 //! Records the result of a pass in the slots, and decides from them whether an operation is done. Pure.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use infrastructure::{Problem, Report, Role, Stage, State as EntryState, spec::NodeId};
 
-use super::state::{Boot, Slot, State};
+use super::state::{Boot, Slot, State, Token};
 
 /// A removed node whose deletion began this long before an operation does not hold that operation up.
 const STUCK_AFTER_MS: u64 = 600_000;
-/// The time that a node has to boot once its server runs. Its script gives up earlier, so only a node that has died needs it.
-const MAX_BOOT_MS: u64 = 2 * 3_600_000;
+/// Three heartbeats. A node that has redeemed its token may be silent this long, however short the boot timeout is.
+const MIN_SILENCE_MS: u64 = 180_000;
 const MAX_PROBLEMS: usize = 20;
 const MAX_NAMED: usize = 3;
 
@@ -66,17 +66,33 @@ impl State {
         }
     }
 
+    /// Restarts the nodes' deadlines if `operation` has been interrupted: they may have had no member to report to.
+    pub(super) fn excuse_silence(&mut self, operation: &str, now_ms: u64) {
+        if self.head.operation == operation && self.head.settled_ms.is_some_and(|last_ms| now_ms.saturating_sub(last_ms) >= MIN_SILENCE_MS)
+        {
+            let waiting = self.slots.values_mut().filter(|slot| slot.boot == Boot::Waiting);
+            waiting.for_each(|slot| slot.running_ms = slot.running_ms.and(Some(now_ms)));
+        }
+    }
+
     /// Returns the nodes that are overdue, each with whether it has redeemed its token.
     pub(super) fn overdue(&self, boot_timeout: Duration, now_ms: u64) -> Vec<(NodeId, bool)> {
-        let claimed: std::collections::BTreeSet<_> =
-            self.tokens.values().filter(|token| token.claim.is_some()).map(|token| &token.node).collect();
+        let heard = |token: &Token| token.claim.as_ref().map(|_| token.heartbeat.as_ref().map_or(0, |heartbeat| heartbeat.at_ms));
+        let heard_ms: BTreeMap<_, _> = self.tokens.values().filter_map(|token| Some((&token.node, heard(token)?))).collect();
         let timeout_ms = u64::try_from(boot_timeout.as_millis()).unwrap_or(u64::MAX);
         let overdue = |slot: &Slot| {
-            let is_claimed = claimed.contains(&slot.id);
-            let limit_ms = timeout_ms.saturating_add(if is_claimed { MAX_BOOT_MS } else { 0 });
-            (slot.boot == Boot::Waiting && now_ms.saturating_sub(slot.running_ms?) >= limit_ms).then(|| (slot.id.clone(), is_claimed))
+            let (running_ms, heard_ms) = (slot.running_ms.filter(|_| slot.boot == Boot::Waiting)?, heard_ms.get(&slot.id));
+            let (since_ms, limit_ms) =
+                heard_ms.map_or((running_ms, timeout_ms), |at_ms| (running_ms.max(*at_ms), timeout_ms.max(MIN_SILENCE_MS)));
+            (now_ms.saturating_sub(since_ms) >= limit_ms).then(|| (slot.id.clone(), heard_ms.is_some()))
         };
         self.slots.values().filter_map(overdue).collect()
+    }
+
+    /// Returns the steps that booting nodes have last reported, as phrases.
+    pub(super) fn steps(&self) -> BTreeMap<&NodeId, String> {
+        let steps = self.tokens.values().filter_map(|token| Some((&token.node, &token.heartbeat.as_ref()?.step)));
+        steps.filter(|(_, step)| !step.is_empty()).map(|(node, step)| (node, format!("waiting for {step}"))).collect()
     }
 
     /// A failed node ends the operation only after the others have finished, unless it is the first master.
@@ -88,7 +104,9 @@ impl State {
             return Verdict::Working(format!("waiting for the cloud: {}{problems}", self.head.pending));
         }
         let is_hopeless = !self.head.initialized && self.masters().next().is_some_and(Slot::has_failed);
-        let waiting = summary(own().filter(|slot| slot.boot == Boot::Waiting).map(Slot::name), ", ");
+        let steps = self.steps();
+        let describe = |slot: &Slot| steps.get(&slot.id).map_or_else(|| slot.name(), |step| format!("{} ({step})", slot.name()));
+        let waiting = summary(own().filter(|slot| slot.boot == Boot::Waiting).map(describe), ", ");
         if !waiting.is_empty() && !is_hopeless {
             return Verdict::Working(format!("waiting for nodes to boot: {waiting}"));
         }

@@ -151,7 +151,7 @@ pub(super) struct Slot {
     pub operation: String,
     pub boot: Boot,
     pub stage: Stage,
-    /// The time at which its server was first seen running.
+    /// The time from which its node is expected to report: when its server was first seen running, or the owner was back.
     pub running_ms: Option<u64>,
     /// The IDs of its server, port and data volume. They repeat the resources' rows, so that a booting node costs few reads.
     pub server: Option<String>,
@@ -196,6 +196,16 @@ pub(super) struct Token {
     pub claim: Option<String>,
     pub boot: Boot,
     pub writes: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heartbeat: Option<Heartbeat>,
+}
+
+/// The last recorded request of a booting node.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Heartbeat {
+    pub at_ms: u64,
+    /// The step that the node was waiting for; empty before its script has reported one.
+    pub step: String,
 }
 
 /// All records of a cluster.

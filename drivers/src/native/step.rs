@@ -63,8 +63,10 @@ impl<'a> Step<'a> {
     ) -> Result<Self, Error> {
         let (owner, now_ms) = (Owner::load(desired, mark.epoch, settings).await?, desired.ledger.store()?.now_ms());
         let mut step = Self { state: owner.state(), owner, session, settings, desired, now_ms, keys: None };
+        let operation = mark.operation.to_string();
+        step.state.excuse_silence(&operation, now_ms);
         step.fail_overdue_nodes().await;
-        step.state.begin(&mark.operation.to_string(), now_ms)?;
+        step.state.begin(&operation, now_ms)?;
         Ok(step)
     }
 
@@ -236,14 +238,19 @@ impl<'a> Step<'a> {
     }
 
     async fn fail_overdue_nodes(&mut self) {
-        let timeout = self.settings.boot_timeout;
+        let (timeout, mut failures) = (self.settings.boot_timeout, Vec::new());
+        let steps = self.state.steps();
         for (number, (id, has_joined)) in self.state.overdue(timeout, self.now_ms).into_iter().enumerate() {
             let console = if number < MAX_CONSOLE_LOGS { self.console(&id).await } else { None };
             let console = console.map(|line| format!("; its console log has: {line}")).unwrap_or_default();
+            let step = steps.get(&id).map(|step| format!(", while {step}")).unwrap_or_default();
             let reason = match has_joined {
-                true => format!("it has stopped reporting during its boot{console}"),
+                true => format!("it has stopped reporting during its boot{step}{console}"),
                 false => format!("it has not reached {} within {} s of its start{console}", self.settings.join_url, timeout.as_secs()),
             };
+            failures.push((id, reason));
+        }
+        for (id, reason) in failures {
             self.state.slots.entry(id).and_modify(|slot| slot.boot = Boot::Failed(reason));
         }
     }

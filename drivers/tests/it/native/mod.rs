@@ -136,6 +136,40 @@ async fn a_node_that_cannot_boot_gives_its_cause() {
 }
 
 #[tokio::test]
+async fn a_slow_node_names_its_step_and_a_dead_one_fails_within_minutes() {
+    let world = World::new(1, 0).await;
+    start_servers(&world).await;
+    let mark = Mark { cluster: world.desired.id, epoch: 1, operation: uuid::Uuid::from_u128(1).into() };
+    let after = async |seconds: u64| {
+        world.store.log().now_ms += seconds * 1000;
+        world.driver.create(&mark, &world.desired).await.map(drop).map_err(|error| error.to_string())
+    };
+    let first = request(&world.list("servers")[0]);
+    let heartbeat = JoinRequest { reason: "kubeadm init".to_owned(), kubeadm_version: String::new(), ..first.clone() };
+    let outcome = async |request: &JoinRequest| world.join(request).await.unwrap().outcome();
+    assert_eq!([outcome(&heartbeat).await, outcome(&first).await], [JoinOutcome::Denied, JoinOutcome::Script]);
+    // More than the 100 writes that a token has for other requests.
+    for _ in 0..110 {
+        assert_eq!(after(60).await, Ok(()));
+        let index = world.store.log().index;
+        assert_eq!([outcome(&heartbeat).await, outcome(&heartbeat).await], [JoinOutcome::Noted; 2]);
+        assert_eq!(world.store.log().index, index + 1);
+    }
+    assert_eq!(world.inventory().nodes[0].reason.as_deref(), Some("waiting for kubeadm init"));
+    let pending = world.driver.pending(&world.desired, model::operation::Kind::ClusterCreate).await.unwrap();
+    assert_eq!(pending.description.unwrap(), "waiting for nodes to boot: master-000000 (waiting for kubeadm init)");
+
+    assert_eq!(after(3600).await, Ok(()), "the members were down");
+    assert_eq!(after(170).await, Ok(()));
+    let reason = after(10).await.unwrap_err();
+    assert!(reason.starts_with("master-000000: it has stopped reporting during its boot, while waiting for kubeadm init"), "{reason}");
+    let index = world.store.log().index;
+    assert_eq!((outcome(&heartbeat).await, world.store.log().index), (JoinOutcome::Noted, index));
+    assert_eq!(outcome(&JoinRequest { succeeded: Some(true), ..first }).await, JoinOutcome::Noted);
+    assert_eq!(world.names().await, "master-000000");
+}
+
+#[tokio::test]
 async fn a_failed_group_or_node_affects_no_other() {
     let mut world = World::new(1, 1).await;
     world.create().await.unwrap();
