@@ -52,6 +52,8 @@ fn variables() -> Variables {
         ("TEST_CLOUD_MEMBERS", format!("{run}/members")),
         ("PATH", format!("{home}/client/bin:{home}/bin:{}", command::search_path())),
         ("TEST_CLOUD_HOME", home),
+        // `openstack coe cluster config` fails without it, as in a container.
+        ("SHELL", "/bin/bash".to_owned()),
     ];
     [own.to_vec(), members::kit_variables()].concat()
 }
