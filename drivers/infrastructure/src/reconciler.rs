@@ -10,6 +10,7 @@ use crate::{
     cache::Cache,
     client::{CONCURRENT, Client},
     ledger::{Change, Entry, InvalidChange, Ledger},
+    observation::Observation,
     plan::{Action, Plan, plan, plan_repairs},
     report::{Problem, Report},
     role::{Kind, Role},
@@ -65,15 +66,7 @@ impl<'a> Reconciler<'a> {
         // From before the observation, so that a slow one cannot make a resource seem overdue.
         let now_ms = owner.now_ms();
         let known = cache.take(ledger, now_ms);
-        let is_unchecked = |role: &Role| ledger.live(role).is_none() && !known.has_admitted(role);
-        let with_quota = spec.is_some_and(|spec| spec.roles().iter().any(is_unchecked));
-        let mut observation = self.client.observe(ledger, known.listings().clone(), with_quota).await;
-        let mut planned = plan(self.client.cluster, spec, ledger, &observation, now_ms)?;
-        if planned.report.is_settled() && !known.listings().is_empty() {
-            observation.listings.retain(|kind, _| !known.listings().contains_key(kind));
-            observation = self.client.observe(ledger, observation.listings, with_quota).await;
-            planned = plan(self.client.cluster, spec, ledger, &observation, now_ms)?;
-        }
+        let (observation, planned) = self.observe_and_plan(spec, ledger, &known, now_ms).await?;
         let Plan { changes, actions, mut admitted, mut report } = planned;
         // The plan itself may have vacated a role, whose resource still counts against the quota.
         admitted.retain(|role| ledger.live(role).is_none());
@@ -106,6 +99,27 @@ impl<'a> Reconciler<'a> {
             *cache = known.after(observation, &changed, admitted);
         }
         Ok(report)
+    }
+
+    /// Uses the `known` listings, except for the verdict that nothing is left to do.
+    async fn observe_and_plan(
+        &self,
+        spec: Option<&Spec>,
+        ledger: &Ledger,
+        known: &Cache,
+        now_ms: u64,
+    ) -> Result<(Observation, Plan), InvalidChange> {
+        let is_unchecked = |role: &Role| ledger.live(role).is_none() && !known.has_admitted(role);
+        let with_quota = spec.is_some_and(|spec| spec.roles().iter().any(is_unchecked));
+        let mut first = self.client.observe(ledger, known.listings().clone(), with_quota).await;
+        let planned = plan(self.client.cluster, spec, ledger, &first, now_ms)?;
+        if !planned.report.is_settled() || known.listings().is_empty() {
+            return Ok((first, planned));
+        }
+        first.listings.retain(|kind, _| !known.listings().contains_key(kind));
+        let second = Observation { available: first.available, ..self.client.observe(ledger, first.listings, false).await };
+        let planned = plan(self.client.cluster, spec, ledger, &second, now_ms)?;
+        Ok((second, planned))
     }
 
     /// Repairs rules, pool members, the router's interface and the targets of floating IPs, and nothing that has an entry. Returns the

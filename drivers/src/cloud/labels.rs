@@ -39,6 +39,11 @@ pub(crate) fn cidr(labels: &Labels, name: &str, prefixes: RangeInclusive<u32>) -
     get(labels, name).map(parse).transpose()
 }
 
+/// Parses a label that is true or false.
+pub(crate) fn boolean(labels: &Labels, name: &str) -> Result<Option<bool>, Error> {
+    get(labels, name).map(|text| defaults::boolean(text).ok_or_else(|| invalid(name, "true or false"))).transpose()
+}
+
 fn size(labels: &Labels, name: &str) -> Result<u32, Error> {
     get(labels, name).map_or(Ok(0), |text| text.parse().map_err(|_| invalid(name, "a non-negative integer")))
 }
@@ -128,13 +133,11 @@ impl<'a> LoadBalancer<'a> {
             (Some("ovn"), Some(_)) => return Err(invalid("octavia_lb_algorithm", format_args!("{OVN_ALGORITHM} with the provider ovn"))),
             (_, algorithm) => algorithm,
         };
-        let boolean =
-            |name| get(labels, name).map(|text| defaults::boolean(text).ok_or_else(|| invalid(name, "true or false"))).transpose();
         Ok(Self {
             provider,
             algorithm,
-            monitor: boolean("octavia_lb_healthcheck")?,
-            floating_ip: boolean("master_lb_floating_ip_enabled")?,
+            monitor: boolean(labels, "octavia_lb_healthcheck")?,
+            floating_ip: boolean(labels, "master_lb_floating_ip_enabled")?,
         })
     }
 }

@@ -2,14 +2,13 @@
 //!
 //! An API server with an invalid flag never starts, and its log stays on the master. So its checks are repeated here, on the request.
 
-use model::defaults;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{
     cloud::{
         kubeadm::Flag,
-        labels::{Labels, get, invalid},
+        labels::{Labels, boolean, get, invalid},
     },
     error::Error,
 };
@@ -50,7 +49,7 @@ pub(super) struct ApiServer {
 pub(super) fn honours(labels: &Labels, label: &str) -> bool {
     let is_limit = AUDIT_LIMITS.iter().any(|(documented, read, _)| [*documented, *read].contains(&label));
     label == AUDIT
-        || (is_limit && get(labels, AUDIT).and_then(defaults::boolean) == Some(true))
+        || (is_limit && matches!(boolean(labels, AUDIT), Ok(Some(true))))
         || (OIDC.iter().any(|(name, _)| *name == label) && get(labels, ISSUER).is_some())
 }
 
@@ -75,7 +74,7 @@ fn oidc_flags(labels: &Labels) -> Result<Vec<Flag>, Error> {
 }
 
 fn audit_flags(labels: &Labels) -> Result<Vec<Flag>, Error> {
-    if !get(labels, AUDIT).map_or(Some(false), defaults::boolean).ok_or_else(|| invalid(AUDIT, "true or false"))? {
+    if boolean(labels, AUDIT)? != Some(true) {
         return Ok(Vec::new());
     }
     let number =
