@@ -27,11 +27,19 @@ impl CertificateAuthority {
 
     /// Creates a self-signed CA with the given validity.
     pub fn with_validity(name: &str, now_ms: u64, valid: Duration) -> Result<Self, Error> {
+        Self::self_signed(name, Signer::new()?, now_ms, valid)
+    }
+
+    /// Creates a CA for an existing key (PEM). It verifies the same certificates as every other CA with this name and key.
+    pub fn with_key(name: &str, key: &str, now_ms: u64) -> Result<Self, Error> {
+        Self::self_signed(name, Signer::from_pem(key)?, now_ms, VALID)
+    }
+
+    fn self_signed(name: &str, key: Signer, now_ms: u64, valid: Duration) -> Result<Self, Error> {
         if name.is_empty() {
             return Err(Error::Name(name.to_owned()));
         }
         let period = ValidityPeriod::new(now_ms, valid)?;
-        let key = Signer::new()?;
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, name);

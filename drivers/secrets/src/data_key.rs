@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use aws_lc_rs::hmac;
+
 use crate::{Error, Secret, cipher::Cipher};
 
 /// An unwrapped data key, obtained from a [`crate::Keyring`].
@@ -11,6 +13,15 @@ pub struct DataKey {
 }
 
 impl DataKey {
+    /// Derives a key from a secret that never changes, for data that a rotation cannot encrypt again. Each `purpose` gives another.
+    ///
+    /// # Errors
+    /// Fails if the cryptographic library does.
+    pub fn derive(secret: &[u8], purpose: &str, owner: [u8; 16]) -> Result<Self, Error> {
+        let key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), purpose.as_bytes());
+        Ok(Self { cipher: Cipher::new(key.as_ref())?, owner })
+    }
+
     /// Encrypts a secret for a field of the owner, such as `keypair.<id>`.
     ///
     /// # Errors
