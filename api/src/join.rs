@@ -49,6 +49,7 @@ fn read(call: &Call<'_>) -> Result<JoinRequest, Error> {
         systemd_cgroups: fields.boolean("systemd_cgroups").or(false),
         succeeded: fields.boolean("succeeded").some(),
         reason: fields.text_within("reason", 0, MAX_REASON).or(String::new()).replace(char::is_control, " "),
+        part: fields.integer("part", 0, u32::MAX).some(),
         ..JoinRequest::default()
     };
     fields.finish()?;
@@ -56,7 +57,7 @@ fn read(call: &Call<'_>) -> Result<JoinRequest, Error> {
     Ok(JoinRequest { cluster: ClusterId::new(cluster.parse().map_err(|_| denied())?), token: ledger::digest(secret), ..request })
 }
 
-/// Returns the script, or 204 if the report is recorded or the script is not ready.
+/// Returns the script or a part of a snapshot, or 204 if the report is recorded or the script is not ready.
 pub(crate) async fn join(call: &Call<'_>) -> Result<Either<Reply<Raw<Shell>>, NoContent>, Error> {
     let request = read(call)?;
     let owner = {
@@ -72,6 +73,7 @@ pub(crate) async fn join(call: &Call<'_>) -> Result<Either<Reply<Raw<Shell>>, No
         JoinOutcome::Denied => Err(denied()),
         JoinOutcome::Unfit => Err(Error::invalid(response.text)),
         JoinOutcome::Noted => Ok(Either::Right(NoContent::nothing())),
+        JoinOutcome::Part => Ok(Either::Left(Reply::raw(Body::from(response.data)).with(header::CONTENT_TYPE, "application/gzip"))),
         JoinOutcome::Script => Ok(Either::Left(Reply::raw(Body::from(response.text)).with(header::CACHE_CONTROL, "no-store"))),
     }
 }

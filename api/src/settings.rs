@@ -64,6 +64,10 @@ pub struct Settings {
     pub tenant_machines: bool,
     /// The lifetime of the client certificates that users get. Default: that of a CA.
     pub certificate_lifetime: Duration,
+    /// The longest lifetime of a short-lived credential, and its default. Default 1 h.
+    pub credential_lifetime: Duration,
+    /// Whether there is a store for snapshots. Default: no.
+    pub snapshots: bool,
     /// The network drivers that templates may name, by COE. A COE without an entry may use all that it supports.
     pub network_drivers: BTreeMap<String, Vec<String>>,
     /// Whether `/v1/mservices` merges all members into one row, for tools that expect a single conductor. Default: one row per member.
@@ -119,6 +123,8 @@ impl Default for Settings {
             drivers: Drivers::default(),
             tenant_machines: false,
             certificate_lifetime: crate::encrypt::VALID,
+            credential_lifetime: Duration::from_secs(3600),
+            snapshots: false,
             network_drivers: BTreeMap::new(),
             one_service: false,
             console: true,

@@ -60,6 +60,7 @@ impl Shared {
         let now_ms = self.handle.platform().wall.now_ms();
         let sign = desired.authorities.access(now_ms, LIFETIME);
         let access = self.credentials.of(desired.id, &desired.authorities, now_ms, Box::pin(sign)).await?;
-        self.registry.connect(&DesiredCluster { access: Some(access), ..desired.clone() }, provisioned)
+        let tunnel = desired.ledger.store()?.tunnel(desired.id).await?;
+        self.registry.connect(&DesiredCluster { access: Some(access), tunnel, ..desired.clone() }, provisioned)
     }
 }

@@ -1,8 +1,8 @@
 //! Gives provisioners access to their clusters' ledgers, and to the secrets that booting nodes need.
 
-use std::{fmt::Display, time::Duration};
+use std::{fmt::Display, sync::Arc, time::Duration};
 
-use drivers::{Error, Registry, Trust, ledger::LedgerStore};
+use drivers::{Error, Registry, Trust, ledger::LedgerStore, tunnel::Tunnel};
 use model::{
     Command,
     cluster_secrets::{self, ClusterSecrets, Encrypted, PROVISIONER},
@@ -15,13 +15,14 @@ use raft::{Consistency, Handle, Write, handle::SharedView};
 use secrets::{Keyring, Secret};
 use tokio::time::Instant;
 
-use crate::cluster::trust;
+use crate::{cluster::trust, tunnels::Tunnels};
 
 /// The [`LedgerStore`] of a member.
 pub(crate) struct RaftLedger {
     pub(crate) handle: Handle,
     pub(crate) registry: Registry,
     pub(crate) keyring: Option<Keyring>,
+    pub(crate) tunnels: Arc<Tunnels>,
     /// The time limit of one Raft request.
     pub(crate) timeout: Duration,
 }
@@ -79,6 +80,11 @@ impl LedgerStore for RaftLedger {
         let secrets = self.secrets(cluster).await?;
         let encrypted = secrets.provisioner.as_ref().ok_or_else(|| failed("it has no keys"))?;
         trust::data_key(self.keyring.as_ref(), &secrets)?.decrypt(PROVISIONER, &encrypted.bytes).map_err(failed)
+    }
+
+    async fn tunnel(&self, cluster: ClusterId) -> Result<Option<Tunnel>, Error> {
+        let row = ledger::row(&*self.view().await?, cluster, ledger::TUNNEL).map_err(failed)?;
+        Ok(row.map(|_| Tunnel { cluster, dialer: self.tunnels.clone() }))
     }
 
     async fn trust(&self, cluster: ClusterId) -> Result<Option<Trust>, Error> {

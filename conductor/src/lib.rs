@@ -34,6 +34,7 @@ mod rpc;
 mod error;
 
 mod expire;
+mod fleet;
 mod ledger;
 
 pub mod metrics;
@@ -47,6 +48,8 @@ mod run;
 mod settings;
 
 mod shared;
+mod snapshots;
+pub mod tunnels;
 
 mod orphans;
 

@@ -37,6 +37,7 @@ use crate::{
         worker_handle::{WorkerHandle, WorkerHandles},
     },
     shared::Shared,
+    tunnels::Tunnels,
 };
 
 /// Most moves listed in the response to a rebalance.
@@ -48,6 +49,7 @@ pub(crate) struct PeerService {
     pub(crate) shared: Arc<Shared>,
     pub(crate) grants: Arc<Grants>,
     pub(crate) handles: Arc<WorkerHandles>,
+    pub(crate) tunnels: Arc<Tunnels>,
 }
 
 #[async_trait::async_trait]
@@ -64,6 +66,7 @@ impl CallHandler for PeerService {
             method::LOOK_CLUSTER => self.cluster_status(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             method::OBSTACLES => self.obstacles(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             method::JOIN => self.join(&decode(body)?).await.map(encode),
+            method::TUNNEL_WRITE => self.tunnels.write(from, decode(body)?).await.map(|()| Bytes::new()),
             other => Err(Refused::new(format!("unknown peer RPC {other}"))),
         }
     }
@@ -72,8 +75,9 @@ impl CallHandler for PeerService {
         name == method::GRANT
     }
 
-    async fn stream(&self, _from: MemberId, name: &str, body: Bytes) -> Result<ByteStream<Refused>, Refused> {
+    async fn stream(&self, from: MemberId, name: &str, body: Bytes) -> Result<ByteStream<Refused>, Refused> {
         match name {
+            method::TUNNEL_OPEN => self.tunnels.relay(from, decode(body)?).await,
             method::LOGS => self.logs(decode(body)?).await,
             method::POD_LOGS => self.pod_logs(decode(body)?).await,
             method::EXECUTE => self.execute(decode(body)?).await,

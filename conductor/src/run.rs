@@ -11,7 +11,7 @@ use crate::{
     ca_expiry,
     credentials::Credentials,
     error::Error,
-    expire,
+    expire, fleet,
     ledger::RaftLedger,
     metrics::Metrics,
     orphans::Spared,
@@ -24,6 +24,8 @@ use crate::{
     rpc::PeerService,
     settings::Settings,
     shared::Shared,
+    snapshots,
+    tunnels::Tunnels,
 };
 
 /// Reconciles the clusters that this member owns and, on the leader, assigns clusters to members.
@@ -33,6 +35,7 @@ pub struct Conductor {
     grants: Arc<Grants>,
     handles: Arc<WorkerHandles>,
     sinks: Vec<Arc<dyn Sink>>,
+    tunnels: Arc<Tunnels>,
 }
 
 impl Conductor {
@@ -41,11 +44,17 @@ impl Conductor {
         let grants = Arc::new(Grants::new(settings.lease, settings.margin));
         let metrics = Arc::new(Metrics::default());
         let (lease, credentials, spared, polls) = (Lease::default(), Credentials::default(), Spared::default(), PollLimiter::default());
-        let store =
-            RaftLedger { handle: handle.clone(), registry: registry.clone(), keyring: settings.keyring.clone(), timeout: settings.write };
+        let (tunnels, keyring) = (Arc::new(Tunnels::new(handle.clone())), settings.keyring.clone());
+        let store = RaftLedger {
+            handle: handle.clone(),
+            registry: registry.clone(),
+            keyring,
+            tunnels: Arc::clone(&tunnels),
+            timeout: settings.write,
+        };
         let ledger = LedgerHandle::new(Arc::new(store));
         let shared = Arc::new(Shared { handle, registry, settings, rng, lease, metrics, credentials, ledger, spared, polls });
-        Self { shared, grants, handles: Arc::default(), sinks: Vec::new() }
+        Self { shared, grants, handles: Arc::default(), sinks: Vec::new(), tunnels }
     }
 
     /// Sets the sinks that receive every event while this member is the leader. All members should have the same.
@@ -60,9 +69,19 @@ impl Conductor {
         Arc::clone(&self.shared.metrics)
     }
 
+    /// Returns the receiver of the connections that the masters of private clusters open.
+    pub fn tunnels(&self) -> Arc<Tunnels> {
+        Arc::clone(&self.tunnels)
+    }
+
     /// Returns the handler of peer RPCs. Pass it to [`Handle::serve`], directly or wrapped, before [`Self::run`].
     pub fn answers(&self) -> Arc<dyn CallHandler> {
-        Arc::new(PeerService { shared: Arc::clone(&self.shared), grants: Arc::clone(&self.grants), handles: Arc::clone(&self.handles) })
+        Arc::new(PeerService {
+            shared: Arc::clone(&self.shared),
+            grants: Arc::clone(&self.grants),
+            handles: Arc::clone(&self.handles),
+            tunnels: self.tunnels(),
+        })
     }
 
     /// Runs until `stop`, then lets running steps end within [`Settings::stop`] and releases all clusters. Assigning and renewing stop
@@ -83,6 +102,10 @@ impl Conductor {
         parts.spawn_on(ok(renewals), self.shared.handle.platform().raft.handle());
         parts.spawn(ok(ca_expiry::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(expire::run(Arc::clone(&self.shared), last.clone())));
+        let tunnels = self.tunnels();
+        parts.spawn(until(last.clone(), async move { tunnels.keep_alive().await }));
+        parts.spawn(until(last.clone(), fleet::run(Arc::clone(&self.shared))));
+        parts.spawn(until(last.clone(), snapshots::run(Arc::clone(&self.shared))));
         parts.spawn(ok(stale_health::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
         parts.spawn(ok(outbox::retention::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(outbox::run::run(Arc::clone(&self.shared), self.sinks, last.clone())));
@@ -116,6 +139,11 @@ impl Conductor {
 
 async fn ok(part: impl Future<Output = ()>) -> Result<(), Error> {
     part.await;
+    Ok(())
+}
+
+async fn until(stop: CancellationToken, part: impl Future<Output = ()>) -> Result<(), Error> {
+    stop.run_until_cancelled(part).await;
     Ok(())
 }
 

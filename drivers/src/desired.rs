@@ -8,7 +8,7 @@ use model::{
     template::TemplateSpec,
 };
 
-use crate::{access::Access, authorities::CertificateAuthorities, engine_id, ledger::LedgerHandle, trust::Trust};
+use crate::{access::Access, authorities::CertificateAuthorities, engine_id, ledger::LedgerHandle, trust::Trust, tunnel::Tunnel};
 
 /// The desired state of a cluster. It refers to cloud resources by ID wherever one is recorded.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -35,6 +35,8 @@ pub struct DesiredCluster {
     pub engine_id: Option<String>,
     /// The credentials for the endpoint, if the cluster has its own.
     pub access: Option<Access>,
+    /// The way to the endpoint, if members have no route to it. Set only for connecting.
+    pub tunnel: Option<Tunnel>,
     /// The cluster's CAs, if its provisioner uses them.
     pub authorities: CertificateAuthorities,
     /// The cluster's Keystone trust. Set only for calls that pass it to the nodes.
@@ -63,6 +65,7 @@ impl DesiredCluster {
             backend_id: backend_id.map(str::to_owned),
             engine_id: engine_id.map(str::to_owned),
             access: None,
+            tunnel: None,
             authorities: CertificateAuthorities::default(),
             trust: None,
             ledger: LedgerHandle::default(),

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use model::{command::RowChange, id::ClusterId, ledger::LedgerRow};
 use secrets::Secret;
 
-use crate::{error::Error, trust::Trust};
+use crate::{error::Error, trust::Trust, tunnel::Tunnel};
 
 /// Reads and writes the replicated state.
 #[async_trait]
@@ -29,6 +29,11 @@ pub trait LedgerStore: Send + Sync {
 
     /// Decrypts the cluster's newest trust, if it has one.
     async fn trust(&self, cluster: ClusterId) -> Result<Option<Trust>, Error>;
+
+    /// Returns the way to the cluster's API, if its ledger has the row [`model::ledger::TUNNEL`].
+    async fn tunnel(&self, _cluster: ClusterId) -> Result<Option<Tunnel>, Error> {
+        Ok(None)
+    }
 }
 
 /// A [`LedgerStore`], or none. It is no part of a cluster's state, so all handles are equal.
@@ -41,7 +46,8 @@ impl LedgerHandle {
         Self(Some(store))
     }
 
-    pub(crate) fn store(&self) -> Result<&dyn LedgerStore, Error> {
+    /// Returns the store.
+    pub fn store(&self) -> Result<&dyn LedgerStore, Error> {
         self.0.as_deref().ok_or_else(|| Error::Refused("the cluster has no ledger, because its template disables TLS".to_owned()))
     }
 }

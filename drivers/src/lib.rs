@@ -47,6 +47,7 @@ pub mod provision;
 pub mod registry;
 pub mod swarm;
 pub mod trust;
+pub mod tunnel;
 pub mod workload;
 
 pub use access::{Access, Identity};

@@ -34,6 +34,8 @@ pub const QUIET: Duration = Duration::from_secs(300);
 /// Timeout for one provisioner call. Longer work returns [`Progress::Working`](crate::Progress::Working).
 pub const PROVISION: Duration = Duration::from_secs(60);
 
+/// Timeout for taking or deleting a snapshot.
+pub const SNAPSHOT: Duration = Duration::from_secs(1800);
 /// The time that a backend may need to finish a request that its client has abandoned.
 const TAIL: Duration = Duration::from_secs(15);
 
@@ -56,6 +58,8 @@ pub const fn call(kind: Kind) -> Duration {
         | Kind::ClusterUpgrade
         | Kind::ClusterRotate
         | Kind::ClusterHeal
+        | Kind::ClusterChange
+        | Kind::ClusterRestore
         | Kind::ClusterCredentials
         | Kind::NodeGroupCreate
         | Kind::NodeGroupUpdate

@@ -34,6 +34,7 @@ use model::{
     cluster::obstacle::Obstacle,
     operation::Kind,
     peer::join::{JoinRequest, JoinResponse},
+    snapshot::{Contents, Snapshot},
     template::TemplateSpec,
 };
 
@@ -146,6 +147,41 @@ pub trait Provisioner: Send + Sync {
     /// the groups whose status is "update in progress".
     async fn upgrade(&self, _mark: &Mark, cluster: &DesiredCluster, _to: &TemplateSpec, _nodes: &[String]) -> Result<Progress<()>, Error> {
         unsupported(cluster, "upgrade a cluster")
+    }
+
+    /// The first half of a batch of a [change](model::cluster::change), whose target is `cluster`: adds the successors of these workers.
+    async fn add_successors(&self, _mark: &Mark, cluster: &DesiredCluster, _nodes: &[String]) -> Result<Progress<()>, Error> {
+        unsupported(cluster, "change a running cluster")
+    }
+
+    /// The second half: removes these workers, and replaces these masters, or removes them if there are too many.
+    async fn retire_nodes(&self, _mark: &Mark, cluster: &DesiredCluster, _nodes: &[String]) -> Result<Progress<()>, Error> {
+        unsupported(cluster, "change a running cluster")
+    }
+
+    /// Ends a change, an upgrade or a restore: updates the settings that running nodes take from the cluster's API.
+    async fn publish_settings(&self, _cluster: &DesiredCluster) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// Returns whether it has a store for snapshots.
+    fn takes_snapshots(&self) -> bool {
+        false
+    }
+
+    /// Stores the objects of a snapshot's last attempt. Timeout: [`limit::SNAPSHOT`](crate::limit::SNAPSHOT).
+    async fn take_snapshot(&self, cluster: &DesiredCluster, _snapshot: &Snapshot) -> Result<Contents, Error> {
+        unsupported(cluster, "take snapshots")
+    }
+
+    /// Deletes the objects of all attempts at a snapshot. Timeout: [`limit::SNAPSHOT`](crate::limit::SNAPSHOT).
+    async fn delete_snapshot(&self, cluster: &DesiredCluster, _snapshot: &Snapshot) -> Result<(), Error> {
+        unsupported(cluster, "take snapshots")
+    }
+
+    /// Replaces all masters with ones that start from a snapshot, and the workers that it does not know.
+    async fn restore(&self, _mark: &Mark, cluster: &DesiredCluster, _snapshot: &Snapshot) -> Result<Progress<()>, Error> {
+        unsupported(cluster, "restore a snapshot")
     }
 
     /// Installs the credentials with this number, and removes the previous ones.

@@ -6,6 +6,7 @@
 use prost::Message;
 
 use crate::{
+    catalog,
     change::Change,
     cluster, cluster_secrets,
     command::{Command, IdempotencyKey, Proposal, texts},
@@ -18,7 +19,7 @@ use crate::{
     meta::Meta,
     node, nodegroup, operation,
     outcome::Outcome,
-    ownership, quota, record, sink,
+    ownership, quota, record, sink, snapshot,
     tables::{Fault, Tables},
     template, version, workload,
 };
@@ -191,6 +192,15 @@ fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
         Command::CaExpiryWarning(command) => cluster_secrets::warning::warn(context, &command),
         Command::SecretsReseal(command) => cluster_secrets::contents::reencrypt(context, command),
         Command::LedgerWrite(command) => ledger::write(context, command),
+        Command::ClusterChange(command) => cluster::change::change(context, command),
+        Command::ClusterRestore(command) => cluster::restore::restore(context, &command),
+        Command::ClusterAccess(command) => cluster::access::record(context, &command),
+        Command::SnapshotCreate(command) => snapshot::apply::create(context, &command),
+        Command::SnapshotDelete(command) => snapshot::apply::delete(context, &command),
+        Command::SnapshotReport(command) => snapshot::apply::report(context, command),
+        Command::CatalogSet(command) => catalog::apply::set(context, &command),
+        Command::FleetSet(command) => catalog::fleet::set(context, command),
+        Command::FleetAdvance(command) => catalog::fleet::advance(context, &command),
         Command::SecretsRotate(command) => cluster_secrets::apply::rotate(context, &command),
     }
 }

@@ -10,7 +10,11 @@ use crate::{
     ledger::{Inventory, LedgerRow},
     network::{Cidr, ClusterRanges},
     nodegroup::NodeGroup,
+    operation::{Machine, Operation},
+    plan::{Records, ServerChange},
+    snapshot::Snapshot,
     template::TemplateSpec,
+    version,
 };
 
 /// A cluster's spec together with its template.
@@ -40,6 +44,11 @@ pub trait Capabilities: Debug + Sync {
 
     /// The COEs that the driver supports.
     fn coes(&self) -> &'static [&'static str];
+
+    /// The cluster version from which it can create clusters.
+    fn cluster_version(&self) -> u32 {
+        version::FIRST
+    }
 
     /// Whether a template without a driver may get this one.
     fn is_default_for(&self, _coe: &str) -> bool {
@@ -105,6 +114,32 @@ pub trait Capabilities: Debug + Sync {
     /// Checks an upgrade; `masters` is the number of masters that it includes.
     fn check_upgrade(&self, _subject: Subject<'_>, _masters: u32) -> Result<(), String> {
         Err(self.unsupported("upgrade a cluster"))
+    }
+
+    /// Checks that a cluster can take the labels and fields of the template `to`.
+    fn check_template(&self, _subject: Subject<'_>, _to: &TemplateSpec) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Whether it supports [changes](crate::cluster::change), [snapshots](crate::snapshot) and short-lived credentials.
+    fn maintains_clusters(&self) -> bool {
+        false
+    }
+
+    /// Checks a change, and returns the nodes that it has to replace or to remove, in order.
+    fn outdated(&self, _before: Records<'_>, _after: Records<'_>, _rows: &[LedgerRow]) -> Result<Vec<Machine>, String> {
+        Err(format!("driver {} cannot change a running cluster", self.name()))
+    }
+
+    /// Predicts the effect of an operation that has just been accepted, if the driver can. `after` is the state that it aims at.
+    fn plan(
+        &self,
+        _after: Records<'_>,
+        _operation: &Operation,
+        _snapshot: Option<&Snapshot>,
+        _rows: &[LedgerRow],
+    ) -> Result<Option<Vec<ServerChange>>, String> {
+        Ok(None)
     }
 
     /// Checks the replacement of one master while the others keep their quorum.

@@ -37,6 +37,8 @@ kinds! {
     NodeGroup => NodeGroupId,
     /// One accepted change of one cluster.
     Operation => OperationId,
+    /// A snapshot of a cluster's etcd.
+    Snapshot => SnapshotId,
     /// A cluster template (baymodel).
     Template => TemplateId,
     /// A pod, service or replication controller of a cluster.

@@ -20,6 +20,8 @@ use crate::{
 /// Starts the name of each row that a node's join token opens.
 pub const TOKEN_PREFIX: &str = "token/";
 
+/// The row of a cluster that members reach only through tunnels. Its value is the [`digest`] of the secret that opens one.
+pub const TUNNEL: &str = "tunnel";
 /// The longest name of a row, in bytes.
 const MAX_NAME: usize = 512;
 
@@ -137,6 +139,6 @@ pub struct NodeProgress {
     pub group: String,
     /// Its stage, such as `booting`.
     pub stage: &'static str,
-    /// The cause of a failure.
+    /// The cause of a failure, or the step that a booting node is waiting for.
     pub reason: Option<String>,
 }

@@ -8,6 +8,7 @@
 //! `command`, `apply`, `outcome`, `idempotency` (retries) and `version` (rolling upgrades). `check` lists the invariants.
 
 pub mod apply;
+pub mod catalog;
 mod change;
 pub mod check;
 pub mod cluster;
@@ -37,12 +38,14 @@ pub mod operation;
 pub mod outcome;
 pub mod ownership;
 pub mod peer;
+pub mod plan;
 #[cfg(feature = "faults")]
 pub mod planted;
 pub mod quota;
 pub mod record;
 pub mod scope;
 pub mod sink;
+pub mod snapshot;
 pub mod tables;
 pub mod template;
 pub mod version;

@@ -39,6 +39,10 @@ pub mod method {
     pub const OBSTACLES: &str = "cluster.obstacles";
     /// [`super::join::JoinRequest`] → [`super::join::JoinResponse`].
     pub const JOIN: &str = "cluster.join";
+    /// [`super::TunnelRequest`] → stream of a master's bytes; to any member, which refuses unless it holds a tunnel of the cluster.
+    pub const TUNNEL_OPEN: &str = "tunnel.open";
+    /// [`super::TunnelRequest`] → nothing; to the member that has opened the tunnel.
+    pub const TUNNEL_WRITE: &str = "tunnel.write";
     /// [`super::LogsRequest`] → stream of [`super::Output`].
     pub const LOGS: &str = "container.logs";
     /// [`super::PodLogsRequest`] → stream of [`super::Output`].
@@ -291,4 +295,18 @@ pub struct Ended {
     /// The kind of failure.
     #[prost(enumeration = "crate::operation::Failure", tag = "50")]
     pub failure: i32,
+}
+
+/// An owner uses a tunnel that a cluster's master has opened to another member.
+#[derive(Clone, PartialEq, Message)]
+pub struct TunnelRequest {
+    /// The cluster.
+    #[prost(message, required, tag = "1")]
+    pub cluster: ClusterId,
+    /// A random number by which the owner names the connection.
+    #[prost(uint64, tag = "2")]
+    pub connection: u64,
+    /// The bytes to write.
+    #[prost(bytes = "vec", tag = "3")]
+    pub data: Vec<u8>,
 }

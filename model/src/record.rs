@@ -125,6 +125,8 @@ pub enum Index {
     FederationByProjectName = 161,
     /// Workloads by kind and project, then name, then serial.
     WorkloadByProjectName = 162,
+    /// Snapshots that their cluster's owner has to take or to delete.
+    SnapshotUnfinished = 230,
 }
 
 /// Returns a record's key prefixed with its table.

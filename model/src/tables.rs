@@ -9,6 +9,8 @@ use bytes::Bytes;
 
 /// The first byte of every key, one per table. Append only; a byte is never used again.
 pub mod table {
+    /// The version catalog by template.
+    pub const CATALOG: u8 = b'a';
     /// Cluster records by ID.
     pub const CLUSTER: u8 = b'c';
     /// Container records by ID.
@@ -47,6 +49,8 @@ pub mod table {
     pub const CLUSTER_SECRETS: u8 = b'v';
     /// Sinks of events by name.
     pub const SINK: u8 = b'd';
+    /// Snapshots by cluster and ID.
+    pub const SNAPSHOT: u8 = b'h';
     /// Templates by ID.
     pub const TEMPLATE: u8 = b't';
     /// Workloads by ID.

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 13;
+pub const VERSION: u32 = 14;
 
 /// The cluster version of an empty state, and the lowest that this build writes. Older builds were never released; they stop with an error
 /// at the first entry of this version.
@@ -99,6 +99,15 @@ pub fn needed(command: &Command) -> u32 {
     match command {
         Command::TemplateImport(_) | Command::QuotaImport(_) => 10,
         Command::LedgerWrite(_) => 13,
+        Command::ClusterChange(_)
+        | Command::ClusterRestore(_)
+        | Command::ClusterAccess(_)
+        | Command::SnapshotCreate(_)
+        | Command::SnapshotDelete(_)
+        | Command::SnapshotReport(_)
+        | Command::CatalogSet(_)
+        | Command::FleetSet(_)
+        | Command::FleetAdvance(_) => 14,
         _ => FIRST,
     }
 }

@@ -163,7 +163,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     ];
     let (reload_jobs, keys): (Vec<_>, _) = (reload_jobs.into_iter().flatten().collect(), keys.map(|keys| (keys, handle.clone())));
     diagnostics.attach(handle.clone(), app.clone(), reload_jobs.clone());
-    let serve = RestServer::new(listener, api::router(app.clone()), config.api.clone(), tls);
+    let serve = RestServer::new(listener, api::router(app.clone()), config.api.clone(), tls, Some(conductor.tunnels()));
     app.add_metrics(serve.metrics());
     let limit = config.stop.requests;
     let backups = Backups::new(handle.clone(), &config);
@@ -229,6 +229,8 @@ fn api_settings(config: &Config) -> api::Settings {
         drivers: config.api.drivers.clone(),
         tenant_machines: config.tenant_machines,
         certificate_lifetime: config.api.certificate_lifetime,
+        credential_lifetime: config.api.credential_lifetime,
+        snapshots: config.drivers.openstack.as_ref().is_some_and(|settings| settings.snapshots.is_some()),
         network_drivers: config.api.network_drivers.clone(),
         one_service: config.api.one_service,
         console: config.api.console,

@@ -45,6 +45,10 @@ impl ClientStream {
         Self { io, scan: Scanner::new(framing), slot, large_head: None, write_timeout, stalled: None }
     }
 
+    pub(crate) fn into_inner(self) -> BoxedIo {
+        self.io
+    }
+
     /// Returns the underlying stream if the client may still be sending a request.
     pub(crate) fn into_unfinished(self) -> Option<BoxedIo> {
         self.scan.is_mid_request().then_some(self.io)

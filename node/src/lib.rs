@@ -58,5 +58,6 @@ mod source_limit;
 mod systemd;
 mod telemetry;
 mod tls;
+mod tunnel;
 
 pub use error::Error;

@@ -9,13 +9,21 @@
 //! HTTP/2 is not offered: no Magnum client uses it, and a client that closes its flow-control window could pin responses beyond these
 //! limits.
 
-use std::{convert::Infallible, io, pin::Pin, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    io,
+    pin::Pin,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use api::{Framing, Peer, exposition};
 use axum::{Router, body::Body};
+use conductor::tunnels::Tunnels;
 use http::{HeaderValue, Request, Response, header};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use model::id::ClusterId;
 use raft::platform::{BoxedIo, Listener};
 use tokio::{task::JoinSet, time::timeout};
 use tokio_util::sync::CancellationToken;
@@ -28,6 +36,7 @@ use crate::{
     linger::Linger,
     source_limit::{self, SourceLimit, SourcePermit},
     tls::Tls,
+    tunnel,
 };
 
 /// The delay after a failed accept (out of file descriptors), to avoid a busy loop.
@@ -51,15 +60,22 @@ struct Shared {
     builder: http1::Builder,
     tls: Option<Arc<Tls>>,
     linger: Linger,
+    tunnels: Option<Arc<Tunnels>>,
     stop: CancellationToken,
 }
 
 impl RestServer {
     /// Creates a server that passes the requests on `listener` to `router`.
-    pub(crate) fn new(listener: Box<dyn Listener>, router: Router, settings: config::Api, tls: Option<Arc<Tls>>) -> Self {
+    pub(crate) fn new(
+        listener: Box<dyn Listener>,
+        router: Router,
+        settings: config::Api,
+        tls: Option<Arc<Tls>>,
+        tunnels: Option<Arc<Tunnels>>,
+    ) -> Self {
         let connections = Arc::new(Connections::new(&settings));
         let builder = builder(&settings);
-        let shared = Shared { router, settings, builder, tls, linger: Linger::default(), stop: CancellationToken::new() };
+        let shared = Shared { router, settings, builder, tls, tunnels, linger: Linger::default(), stop: CancellationToken::new() };
         Self { listener, shared: Arc::new(shared), sources: Arc::default(), connections }
     }
 
@@ -112,7 +128,7 @@ impl RestServer {
             };
             let slot = Arc::new(self.connections.admit().await);
             let peer = Peer { address, framing: Framing::default(), activity: slot.activity().clone() };
-            return (io, ConnectionInfo { from, peer, slot, _source_permit: source_permit });
+            return (io, ConnectionInfo { from, peer, slot, tunnel: OnceLock::new(), _source_permit: source_permit });
         }
     }
 }
@@ -122,6 +138,8 @@ struct ConnectionInfo {
     from: String,
     peer: Peer,
     slot: Arc<Slot>,
+    /// The cluster whose master has upgraded the connection.
+    tunnel: OnceLock<ClusterId>,
     _source_permit: SourcePermit,
 }
 
@@ -148,7 +166,7 @@ async fn serve(shared: &Shared, io: BoxedIo, info: &ConnectionInfo) {
         None => return,
     };
     let io = ClientStream::new(io, settings.write_timeout, info.peer.framing.clone(), Arc::clone(&info.slot));
-    let service = service_fn(|request| handle_request(shared.router.clone(), info, request));
+    let service = service_fn(|request| handle_request(shared, info, request));
     let mut http = shared.builder.serve_connection(TokioIo::new(io), service);
     let Some(ended) = stop.run_until_cancelled(&mut http).await else {
         Pin::new(&mut http).graceful_shutdown();
@@ -157,17 +175,25 @@ async fn serve(shared: &Shared, io: BoxedIo, info: &ConnectionInfo) {
     // hyper responds to a malformed head before it fails.
     let responded =
         ended.inspect_err(|error| tracing::debug!(%error, from, "connection failed")).err().is_none_or(|error| error.is_parse());
-    let unfinished = http.into_parts().io.into_inner().into_unfinished();
-    if let Some(io) = unfinished.filter(|_| responded) {
+    let stream = http.into_parts().io.into_inner();
+    if let Some((tunnels, cluster)) = shared.tunnels.as_ref().zip(info.tunnel.get()) {
+        return tunnels.add(*cluster, stream.into_inner());
+    }
+    if let Some(io) = stream.into_unfinished().filter(|_| responded) {
         stop.run_until_cancelled(shared.linger.drain(io, settings.body_timeout)).await;
     }
 }
 
 /// Passes one request to the router.
-async fn handle_request(router: Router, info: &ConnectionInfo, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+async fn handle_request(shared: &Shared, info: &ConnectionInfo, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+    if let Some(tunnels) = shared.tunnels.as_ref().filter(|_| tunnel::is_requested(&request)) {
+        let (response, cluster) = Box::pin(tunnel::accept(tunnels, request.headers())).await;
+        cluster.map(|cluster| info.tunnel.get_or_init(|| cluster));
+        return Ok(response);
+    }
     let last = request.headers().contains_key(header::TRANSFER_ENCODING) || info.peer.framing.is_ambiguous();
     request.extensions_mut().insert(info.peer.clone());
-    let mut response = router.oneshot(request.map(Body::new)).await?;
+    let mut response = shared.router.clone().oneshot(request.map(Body::new)).await?;
     info.slot.note_progress();
     info.peer.activity.set_handling(false);
     if last || info.slot.is_wanted() {

@@ -2,6 +2,7 @@
 
 pub(crate) mod control;
 pub(crate) mod events;
+pub(crate) mod fleet;
 pub mod map;
 pub(crate) mod members;
 pub(crate) mod operations;
@@ -18,7 +19,7 @@ use crate::{
 };
 
 /// The policy rule of every operator route.
-const RULE: &str = "jeroboam:admin";
+pub(crate) const RULE: &str = "jeroboam:admin";
 
 /// The largest list size.
 const LIMIT: usize = 1000;

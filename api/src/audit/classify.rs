@@ -12,6 +12,8 @@ pub(super) struct Classification<'a> {
 
 pub(super) fn classify(event: &Event) -> Option<Classification<'_>> {
     let (resource, action) = match event.object.as_str() {
+        "cluster" if event.action == "access" => ("credential", "create"),
+        "snapshot" => ("snapshot", if event.action.starts_with("delet") { "delete" } else { "create" }),
         "cluster" => ("cluster", of_cluster(event)?),
         "operation" => of_operation(event)?,
         "container" => ("container", of_container(event)?),
@@ -27,7 +29,7 @@ pub(super) fn classify(event: &Event) -> Option<Classification<'_>> {
         "member" => ("member", verb(&event.action)),
         // Only moves by users are audited, not the balancer's.
         "ownership" if !event.user_id.is_empty() => ("cluster", "update"),
-        "version" | "sink" | "event" | "balance" | "secrets" => ("configuration", "configure"),
+        "version" | "sink" | "event" | "balance" | "secrets" | "fleet" => ("configuration", "configure"),
         _ => return None,
     };
     let outcome = match event.verdict() {

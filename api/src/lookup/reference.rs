@@ -32,8 +32,8 @@ pub(super) enum Resolved {
     Image { id: String, distro: String, kube_version: Option<KubeVersion> },
     /// A network, or a subnet with its address range.
     Network { id: String, range: Option<String> },
-    /// A flavor with its root disk size, in gigabytes.
-    Flavor { id: String, disk: u64 },
+    /// A flavor with its root disk size in gigabytes, and its cores and megabytes of RAM.
+    Flavor { id: String, disk: u64, size: (u64, u64) },
 }
 
 impl Resolved {
@@ -108,9 +108,10 @@ impl Reference<'_> {
         };
         Ok(match self {
             Self::Keypair(name) => nova::has_keypair(session, name).await?.then_some(Some(Resolved::Keypair)).into(),
-            Self::Flavor(ident) => {
-                nova::flavor(session, ident).await?.map(|flavor| Some(Resolved::Flavor { id: flavor.id, disk: flavor.disk })).into()
-            }
+            Self::Flavor(ident) => nova::flavor(session, ident)
+                .await?
+                .map(|flavor| Some(Resolved::Flavor { id: flavor.id, disk: flavor.disk, size: (flavor.vcpus, flavor.ram) }))
+                .into(),
             Self::Image(ident) => {
                 let resolved = |image: glance::Image| {
                     let kube_version = image.kube_version.as_deref().and_then(KubeVersion::parse);

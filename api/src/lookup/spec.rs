@@ -117,6 +117,19 @@ pub(crate) async fn machines(
     flavor.filter(|_| bare).map_or_else(|| Ok(Facts::of(&references, results, (flavor, None))), |flavor| Err(diskless(flavor)))
 }
 
+/// Returns the cores and the megabytes of RAM of a flavor, if the caller can see it.
+///
+/// # Errors
+/// 503 if Nova is unavailable.
+pub(crate) async fn flavor_size(call: &Call<'_>, flavor: &str) -> Result<Option<(u64, u64)>, Error> {
+    let Some(lookups) = &call.app.settings.lookups else { return Ok(None) };
+    match lookups.resolve(call, &[Reference::Flavor(flavor)]).await.as_deref() {
+        Ok([Resolved::Flavor { size, .. }]) => Ok(Some(*size)),
+        Err(error) if !error.status().is_client_error() => Err(Error::busy(error.to_string())),
+        _ => Ok(None),
+    }
+}
+
 /// Returns the version of Kubernetes of an image that nodes were created from. The image may be deleted or hidden by now.
 ///
 /// # Errors

@@ -4,6 +4,7 @@
 //! the JSON of the current API and of the classic API of 2014.
 
 mod accepted;
+pub(crate) mod catalog;
 pub(crate) mod certificate;
 pub(crate) mod cluster;
 pub(crate) mod container;
@@ -16,6 +17,7 @@ pub(crate) mod node;
 pub(crate) mod nodegroup;
 pub(crate) mod operation;
 pub(crate) mod quota;
+pub(crate) mod snapshot;
 pub(crate) mod stats;
 pub(crate) mod template;
 pub(crate) mod workload;

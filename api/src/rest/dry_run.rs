@@ -1,11 +1,11 @@
-//! Dry runs: `Jeroboam-Dry-Run: true` on a cluster's create, resize, update and upgrade, and on bulk deletion.
+//! Dry runs: `Jeroboam-Dry-Run: true` on the requests that change a cluster's nodes, and on bulk deletion.
 //!
 //! The request is handled as usual, but its command is applied to a throwaway overlay of the state ([`model::preview`]). The response is
 //! 200 with the resulting cluster and operation, or the refusal that the request would get (quota, status, name, revision). Nothing is
 //! written, so the idempotency key stays unused. Other routes reject the header with 400, so that a real write is never mistaken for one.
 
 use http::HeaderName;
-use model::{Command, Done, DryRun, Entry, Proposal, View, operation::Operation};
+use model::{Command, Done, DryRun, Entry, Proposal, View};
 use prost::Message as _;
 use raft::Reading;
 use schemars::JsonSchema;
@@ -13,6 +13,7 @@ use serde::Serialize;
 
 use crate::{
     error::Error,
+    resource::cluster::plan::{PlanResponse, Preview},
     resource::operation::current::{self as operation, OperationResponse},
     resource::operation::times::Moment,
     rest::{call::Call, reply::Reply},
@@ -53,19 +54,18 @@ pub(crate) struct Planned<'a> {
     cluster: serde_json::Value,
     /// The operation that would start; null if the request only updates the record.
     operation: Option<OperationResponse<'a>>,
+    /// Null unless an operation would start at once, and the driver can predict it.
+    plan: Option<PlanResponse>,
 }
 
 /// Builds the response to a dry run on one cluster.
-pub(crate) async fn answer(
-    call: &Call<'_>,
-    cluster: impl Serialize,
-    planned: Option<&Operation>,
-) -> Result<Reply<Planned<'static>>, Error> {
+pub(crate) async fn answer(call: &Call<'_>, cluster: impl Serialize, preview: &Preview) -> Result<Reply<Planned<'static>>, Error> {
     let cluster = serde_json::to_value(cluster).map_err(Error::internal)?;
+    let plan = preview.plan(call).await?;
     let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
     let now = Moment::now(&call.app.handle);
-    let operation = planned.map(|planned| operation::to_response(&*reading.view, planned, now)).transpose()?;
-    Ok(Reply::json(&Planned { dry_run: true, cluster, operation })?.with(DRY_RUN, "true"))
+    let operation = preview.operation.as_ref().map(|planned| operation::to_response(&*reading.view, planned, now)).transpose()?;
+    Ok(Reply::json(&Planned { dry_run: true, cluster, operation, plan })?.with(DRY_RUN, "true"))
 }
 
 /// Builds the response to a dry run on several clusters.

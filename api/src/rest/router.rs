@@ -18,7 +18,8 @@ use crate::{
     error::Error,
     health, join, openapi,
     resource::{
-        certificate, cluster, container, credential, federation, keypair, mservice, node, nodegroup, operation, quota, stats, template,
+        catalog, certificate, cluster, container, credential, federation, keypair, mservice, node, nodegroup, operation, quota, snapshot,
+        stats, template,
         workload::{
             self,
             classic::{KubernetesService, Pod, ReplicationController},
@@ -108,12 +109,13 @@ impl std::fmt::Debug for Route {
 impl Route {
     /// Whether the route supports dry runs ([`crate::rest::dry_run`]).
     pub(crate) fn supports_dry_run(&self) -> bool {
-        const ACTIONS: [&str; 2] = ["/v1/clusters/{cluster}/actions/resize", "/v1/clusters/{cluster}/actions/upgrade"];
+        let changes_nodes =
+            ["/v1/clusters/{cluster}/actions/", "/v1/clusters/{cluster}/nodegroups"].iter().any(|start| self.path.starts_with(start));
         match self.verb {
             Verb::Post if self.path.starts_with("/v1/jeroboam/import/") => true,
-            Verb::Post => matches!(self.path, "/v1/bays" | "/v1/clusters") || ACTIONS.contains(&self.path),
-            Verb::Patch => matches!(self.path, "/v1/bays/{bay}" | "/v1/clusters/{cluster}"),
-            Verb::Delete => self.path == "/v1/clusters",
+            Verb::Post => matches!(self.path, "/v1/bays" | "/v1/clusters") || changes_nodes,
+            Verb::Patch => matches!(self.path, "/v1/bays/{bay}" | "/v1/clusters/{cluster}") || changes_nodes,
+            Verb::Delete => self.path == "/v1/clusters" || changes_nodes,
             Verb::Get | Verb::Put => false,
         }
     }
@@ -205,6 +207,7 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Get "/v1/clustertemplates/{template}", NONE, Json, template::current::show),
     line!(Patch "/v1/clustertemplates/{template}", NONE, Json, template::current::update),
     line!(Delete "/v1/clustertemplates/{template}", NONE, Json, template::current::delete),
+    line!(Get "/v1/catalog", NONE, Json, catalog::list),
     line!(Get "/v1/bays", BAYS, Json, cluster::classic::list),
     line!(Post "/v1/bays", NONE, Json, cluster::classic::create),
     line!(Get "/v1/bays/detail", BAYS, Json, cluster::classic::detail),
@@ -217,18 +220,24 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Get "/v1/clusters/detail", CLUSTERS, Json, cluster::current::detail),
     line!(Get "/v1/clusters/{cluster}", NONE, Json, cluster::current::show),
     line!(Get "/v1/clusters/{cluster}/events", EVENTS, Json, cluster::events::list),
-    line!(Patch "/v1/clusters/{cluster}", &["rollback"], Json, cluster::current::update),
+    line!(Patch "/v1/clusters/{cluster}", &["max_batch_size", "rollback"], Json, cluster::current::update),
     line!(Delete "/v1/clusters/{cluster}", &["force"], Json, cluster::current::delete),
     line!(Get "/v1/clusters/{cluster}/operations", &["limit", "state"], Json, operation::current::list),
     line!(Post "/v1/clusters/{cluster}/actions/resize", NONE, Json, cluster::actions::resize),
     line!(Post "/v1/clusters/{cluster}/actions/upgrade", NONE, Json, cluster::actions::upgrade),
-    line!(Get "/v1/clusters/{cluster}/kubeconfig", NONE, Json, certificate::kubeconfig::show),
+    line!(Post "/v1/clusters/{cluster}/actions/restore", NONE, Json, cluster::actions::restore),
+    line!(Get "/v1/clusters/{cluster}/kubeconfig", &["role"], Json, certificate::kubeconfig::show),
+    line!(Post "/v1/clusters/{cluster}/credentials", NONE, Json, certificate::login::issue),
+    line!(Get "/v1/clusters/{cluster}/snapshots", NONE, Json, snapshot::list),
+    line!(Post "/v1/clusters/{cluster}/snapshots", NONE, Json, snapshot::create),
+    line!(Get "/v1/clusters/{cluster}/snapshots/{snapshot}", NONE, Json, snapshot::show),
+    line!(Delete "/v1/clusters/{cluster}/snapshots/{snapshot}", NONE, Json, snapshot::delete),
     line!(Get "/v1/clusters/{cluster}/nodes", PAGE, Json, node::current::list),
     line!(Get "/v1/clusters/{cluster}/resources", NONE, Json, cluster::resources::show),
     line!(Get "/v1/clusters/{cluster}/nodegroups", GROUPS, Json, nodegroup::current::list),
     line!(Post "/v1/clusters/{cluster}/nodegroups", NONE, Json, nodegroup::current::create),
     line!(Get "/v1/clusters/{cluster}/nodegroups/{nodegroup}", NONE, Json, nodegroup::current::show),
-    line!(Patch "/v1/clusters/{cluster}/nodegroups/{nodegroup}", NONE, Json, nodegroup::current::update),
+    line!(Patch "/v1/clusters/{cluster}/nodegroups/{nodegroup}", &["max_batch_size"], Json, nodegroup::current::update),
     line!(Delete "/v1/clusters/{cluster}/nodegroups/{nodegroup}", NONE, Json, nodegroup::current::delete),
     line!(Patch "/v1/credentials/{cluster}", NONE, Json, credential::rotate),
     line!(Get "/v1/federations", PAGE, Json, federation::current::list),
@@ -326,6 +335,10 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Post "/v1/jeroboam/control", NONE, Json, admin::control::command),
     line!(Post "/v1/jeroboam/import/clustertemplate", NONE, Json, template::import::create),
     line!(Post "/v1/jeroboam/import/quota", NONE, Json, quota::import::create),
+    line!(Put "/v1/jeroboam/catalog/{template}", NONE, Json, catalog::set),
+    line!(Get "/v1/jeroboam/catalog/{template}/upgrade", NONE, Json, admin::fleet::show),
+    line!(Post "/v1/jeroboam/catalog/{template}/upgrade", NONE, Json, admin::fleet::start),
+    line!(Delete "/v1/jeroboam/catalog/{template}/upgrade", NONE, Json, admin::fleet::stop),
     line!(Get "/v1/jeroboam/operations", &["cluster", "limit", "stuck"], Json, admin::operations::list),
     line!(Get "/v1/jeroboam/orphans", &["limit"], Json, admin::orphans::show),
     line!(Post "/v1/jeroboam/clusters/{cluster}/reset-status", NONE, Json, admin::operations::reset),

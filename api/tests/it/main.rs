@@ -23,6 +23,7 @@ mod join;
 mod keypairs;
 mod keystone;
 mod lookups;
+mod maintenance;
 mod masters;
 mod memory;
 mod nodegroups;

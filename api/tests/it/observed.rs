@@ -43,7 +43,7 @@ async fn write(server: &Server, command: Command) -> u64 {
 
 /// Requests a cluster with these fields on a new server.
 pub(crate) async fn request(driver: &str, coe: &str, mut fields: Value) -> (Server, Answer) {
-    let server = Server::start().await;
+    let server = Server::start_with(|settings| settings.snapshots = true).await;
     let reading = server.handle.read(Consistency::Linearizable, soon()).await.unwrap();
     let mut member = member::query::all(&*reading.view).unwrap().remove(0);
     member.drivers.extend(["heat", "openstack"].map(str::to_owned));

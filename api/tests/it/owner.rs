@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::StreamExt;
 use model::{
-    Command, MemberId,
+    Actor, Command, MemberId,
     cluster::{Observed, obstacle::Obstacle},
-    command::{Assign, Assignment, ContainerObservation, Observation, OperationEnd, WorkloadObservation},
+    command::{Assign, Assignment, ContainerObservation, Observation, OperationEnd, SnapshotCreate, WorkloadObservation},
     container::{self, ContainerStatus},
     operation::{self, Failure, Kind, Operation, State, Subject},
     ownership::{self, Reason},
@@ -16,6 +16,7 @@ use model::{
         Output, StatusRequest, method,
         plan::{PlanNote, PlanRequest, PlanResponse},
     },
+    snapshot::Trigger,
     workload::{self, WorkloadStatus},
 };
 use prost::Message;
@@ -62,6 +63,15 @@ pub(crate) fn start(server: &Server) {
 
 async fn write(handle: &Handle, command: Command) {
     handle.write(Write::system(command), soon()).await.unwrap();
+}
+
+/// Records a scheduled snapshot, whatever the cluster's driver, and returns its ID.
+pub(crate) async fn snapshot(server: &Server, cluster: &str) -> String {
+    let (cluster, snapshot) = (cluster.parse().unwrap(), server.handle.platform().id().into());
+    let create = Command::SnapshotCreate(SnapshotCreate { cluster, snapshot, trigger: Trigger::Schedule.into() });
+    let write = Write { actor: Some(Actor { all_projects: true, ..Actor::default() }), ..Write::system(create) };
+    server.handle.write(write, soon()).await.unwrap().outcome.into_result().unwrap();
+    snapshot.to_string()
 }
 
 /// Derives the outcome from the image name.

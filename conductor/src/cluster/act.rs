@@ -14,6 +14,7 @@ use crate::{
     },
     reconcile::effect::Effect,
     shared::Shared,
+    snapshots,
 };
 
 /// Progress of a call that can be repeated at once.
@@ -49,6 +50,9 @@ async fn provision(shared: &Shared, (kind, job): (Kind, &Job), mark: &Mark, desi
     match kind {
         Kind::ClusterCreate => provisioned_effect(provisioner.create(mark, desired).await?),
         Kind::ClusterDelete => match provisioner.delete(mark, desired).await? {
+            Progress::Done(()) if !snapshots::are_deleted(shared, desired.id).await? => {
+                Ok(to_effect(Progress::Working { poll_after: Duration::from_secs(1) }))
+            }
             Progress::Done(()) if !deposit::delete_keys(shared, desired.id).await? => Ok(to_effect(SOON)),
             Progress::Done(()) => Ok(Effect { reason: provisioner.kept(desired).await, ..Effect::default() }),
             progress => Ok(to_effect(progress)),

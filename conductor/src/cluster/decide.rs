@@ -26,6 +26,10 @@ pub const UPDATE: &str = "provision.update";
 pub const DELETE: &str = "provision.delete";
 /// Applies another template to all resources but the existing nodes.
 pub const UPGRADE: &str = "provision.upgrade";
+/// Applies the rest of a change, after its batches.
+pub const CHANGE: &str = "provision.change";
+/// Replaces the masters with ones that start from a snapshot.
+pub const RESTORE: &str = "provision.restore";
 /// Installs new credentials.
 pub const ROTATE: &str = "provision.rotate";
 /// Creates the Keystone trust that later steps pass to the nodes.
@@ -38,6 +42,8 @@ pub const REMOVE_NODES: &str = "nodes.remove";
 pub const REPLACE_NODE: &str = "nodes.replace";
 /// Upgrades a batch of nodes to another template.
 pub const UPGRADE_NODES: &str = "nodes.upgrade";
+/// Replaces or removes a batch of nodes for a change.
+pub const CHANGE_NODES: &str = "nodes.change";
 
 /// Delay before a blocked batch is reconsidered, unless a change wakes the worker earlier.
 const BLOCKED_RETRY: Duration = Duration::from_secs(10);
@@ -64,6 +70,10 @@ pub fn decide(cluster: &Cluster, operation: &Operation, facts: &Facts) -> Next {
         kind if kind.leads() => when_quiet(facts, plan(UPDATE)),
         Kind::ClusterUpgrade if done(operation, UPGRADE) => Next::Finish,
         Kind::ClusterUpgrade => when_quiet(facts, plan(UPGRADE)),
+        Kind::ClusterChange if done(operation, CHANGE) => Next::Finish,
+        Kind::ClusterChange => when_quiet(facts, plan(CHANGE)),
+        Kind::ClusterRestore if done(operation, RESTORE) => Next::Finish,
+        Kind::ClusterRestore => when_quiet(facts, plan(RESTORE)),
         kind if kind.renews() && operation.trustor.is_some() => when_quiet(facts, plan(DELEGATE)),
         kind if kind.renews() && done(operation, ROTATE) && must_revoke => when_quiet(facts, plan(RETURN)),
         kind if kind.renews() && done(operation, ROTATE) => Next::Finish,
@@ -80,6 +90,7 @@ pub fn decide(cluster: &Cluster, operation: &Operation, facts: &Facts) -> Next {
 fn batch_step(kind: Kind) -> Option<&'static str> {
     match kind {
         Kind::ClusterUpgrade => Some(UPGRADE_NODES),
+        Kind::ClusterChange => Some(CHANGE_NODES),
         Kind::ClusterHeal => Some(REPLACE_NODE),
         kind => kind.leads().then_some(REMOVE_NODES),
     }

@@ -5,7 +5,9 @@ use model::{
     View, cluster,
     cluster_secrets::{self, ClusterSecrets, Trustor},
     node::{self, Node},
+    nodegroup,
     operation::{self, Kind, Machine, Operation},
+    snapshot::{self, Snapshot},
     tables::Fault,
     template::{self, Template, TemplateSpec},
 };
@@ -25,6 +27,10 @@ pub(crate) struct Job {
     pub(super) provisioned: Option<Provisioned>,
     /// The target template of an upgrade.
     pub(super) to: Option<TemplateSpec>,
+    /// Whether it is a change to another number of masters.
+    pub(super) changes_master_count: bool,
+    /// The source of a restore.
+    pub(super) snapshot: Option<Snapshot>,
     /// The generation of a rotation's credentials.
     pub(super) credentials: u64,
     /// The requester's token and the trustee's password, for creating a trust.
@@ -43,6 +49,9 @@ impl Job {
         let changes_nodes = operation.kind().rolls();
         let cluster = if changes_nodes { cluster::query::by_id(view, operation.cluster)? } else { None };
         let recorded = if changes_nodes { node::query::of_cluster(view, operation.cluster)? } else { Vec::new() };
+        let masters = || Ok::<_, Fault>(nodegroup::query::counts(&nodegroup::query::of_cluster(view, operation.cluster)?).masters);
+        let changes_master_count =
+            operation.target.as_ref().map_or(Ok(false), |target| Ok::<_, Fault>(target.master_count != masters()?))?;
         let roll = operation.roll.unwrap_or_default();
         Ok(Self {
             batch: roll.batch,
@@ -50,6 +59,8 @@ impl Job {
             recorded,
             provisioned: cluster.as_ref().and_then(cluster_view::provisioned),
             to: to.map(|Template { spec, .. }| TemplateSpec { image_id: operation.resolved_image.unwrap_or(spec.image_id), ..spec }),
+            changes_master_count,
+            snapshot: operation.snapshot.map(|id| snapshot::by_id(view, operation.cluster, id)).transpose()?.flatten(),
             credentials: operation.credentials,
             trustor: operation.trustor,
             cluster_secrets,

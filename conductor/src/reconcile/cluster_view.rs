@@ -40,8 +40,13 @@ impl ClusterView {
     /// earlier owners may be in doubt (`young`) and an operation other than a create is open.
     pub(crate) fn read(view: &dyn View, id: ClusterId, (young, waited): (bool, bool)) -> Result<Option<Self>, Fault> {
         let Some(Self { cluster, mut desired, .. }) = Self::read_endpoint(view, id)? else { return Ok(None) };
-        desired.groups = nodegroup::queue::groups_in_effect(view, &cluster)?.into_iter().map(cluster::resolved::group).collect();
-        let open = operation::query::open(view, id)?;
+        let (mut groups, open) = (nodegroup::queue::groups_in_effect(view, &cluster)?, operation::query::open(view, id)?);
+        if let Some(target) = open.iter().find_map(|operation| operation.target.as_ref()) {
+            let mut changed = cluster.clone();
+            target.apply(&mut changed, &mut groups);
+            desired = DesiredCluster::new(&changed, desired.template, Vec::new());
+        }
+        desired.groups = groups.into_iter().map(cluster::resolved::group).collect();
         let mut containers = BTreeMap::new();
         for container in open.iter().filter_map(|operation| operation.container) {
             if let Some(record) = container::query::by_id(view, container)? {

@@ -39,6 +39,16 @@ use crate::{
     scripted::{ScriptedBackend, ScriptedFault},
 };
 
+/// A wall clock that stands at the fixed one's time plus this many milliseconds.
+#[derive(Debug, Default)]
+pub(crate) struct Clock(pub(crate) std::sync::atomic::AtomicU64);
+
+impl raft::platform::WallClock for Clock {
+    fn now_ms(&self) -> u64 {
+        FixedClock.now_ms() + self.0.load(std::sync::atomic::Ordering::Relaxed)
+    }
+}
+
 /// The simulated network.
 #[derive(Debug, Default)]
 struct MemoryNetwork {
@@ -107,6 +117,7 @@ pub(crate) struct TestMember {
     pub(crate) stop: CancellationToken,
     pub(crate) running: JoinSet<Result<(), conductor::Error>>,
     pub(crate) disk: SimDisk,
+    pub(crate) tunnels: Arc<conductor::tunnels::Tunnels>,
 }
 
 /// A Raft group of three members with conductors.
@@ -120,6 +131,7 @@ pub(crate) struct Group {
     pub(crate) members: BTreeMap<u64, TestMember>,
     /// Delays of the leader's lease grants.
     pub(crate) ways: Routes,
+    pub(crate) clock: Arc<Clock>,
     template: TemplateId,
 }
 
@@ -149,6 +161,7 @@ impl Group {
             rng: Arc::default(),
             members: BTreeMap::new(),
             ways: Routes::default(),
+            clock: Arc::default(),
             template: TemplateId::new(Uuid::from_u128(4)),
         };
         let disk = SimDisk::new(1);
@@ -179,7 +192,7 @@ impl Group {
         let own = format!("m{number}:1");
         let executor = Executor::current().unwrap();
         let network = Arc::new(NetworkEndpoint { own: own.clone(), wires: self.wires.clone() });
-        let platform = Platform { rng: self.rng.clone(), wall: Arc::new(FixedClock), network, raft: executor.clone(), rest: executor };
+        let platform = Platform { rng: self.rng.clone(), wall: self.clock.clone(), network, raft: executor.clone(), rest: executor };
         let addresses = Addresses { peer: own.clone(), api: format!("m{number}:2"), name: format!("m{number}") };
         Boot { store, platform, settings: raft::Settings::default(), tls: None, listen: own, addresses }
     }
@@ -188,14 +201,14 @@ impl Group {
         let handle = member.handle();
         let registry = self.separate.get(&number).unwrap_or(&self.outside).registry();
         registry.refresh_engine_ids().await;
-        let drivers = registry.names().into_iter().filter(|name| name.starts_with("local")).collect();
+        let drivers = registry.names().into_iter().filter(|name| name.starts_with("local") || name == "fleet").collect();
         let conductor = Conductor::new(handle.clone(), registry, Settings::default(), self.rng.clone());
         let conductor = conductor.with_sinks(self.receiver.sinks(number));
         handle.serve(self.ways.under(conductor.answers()));
-        let stop = CancellationToken::new();
+        let (stop, tunnels) = (CancellationToken::new(), conductor.tunnels());
         let mut running = JoinSet::new();
         running.spawn(conductor.run(stop.clone()));
-        self.members.insert(number, TestMember { member, stop, running, disk });
+        self.members.insert(number, TestMember { member, stop, running, disk, tunnels });
         let record = async {
             loop {
                 let reading = handle.read(Consistency::Stale, Instant::now() + LIMIT).await.unwrap();

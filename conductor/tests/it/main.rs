@@ -24,7 +24,9 @@ mod scripted;
 mod secured;
 mod stacks;
 mod trusts;
+mod tunnels;
 mod volumes;
+mod waves;
 mod workloads;
 
 use std::time::Duration;

@@ -184,6 +184,16 @@ addon_report() {
         addon_kubectl -n kube-system patch configmap jeroboam-addons --type merge -p "{\"data\": {\"$addon\": \"$state\"}}" >/dev/null
 }
 
+# Uninstalls an add-on that the cluster no longer asks for. Its entry in the ConfigMap goes last, so that this is repeated until it is done.
+addon_remove() {
+    grep -q "^$addon=" <<<"$reported" || return 0
+    if [ "$namespace" != - ]; then
+        addon_fetch_helm && addon_online helm uninstall "$addon" -n "$namespace" --ignore-not-found --timeout 2m >/dev/null || return 1
+        addon_kubectl -n "$namespace" delete secret "$addon-cloud-config" --ignore-not-found >/dev/null || return 1
+    fi
+    addon_kubectl -n kube-system patch configmap jeroboam-addons --type merge -p "{\"data\": {\"$addon\": null}}" >/dev/null
+}
+
 # One pass over all add-ons. A failure goes into the ConfigMap, and the next pass tries again.
 reconcile_addons() (
     set +eE
@@ -191,18 +201,24 @@ reconcile_addons() (
     umask 077
     export PATH="$PATH:$addon_helm" LC_ALL=C
     mapfile -t addons < <(sed -n 's/^addon //p' "$folder/addons" 2>/dev/null)
-    [ "${#addons[@]}" != 0 ] && mkdir -p "$addon_state" && cd "$addon_state" && exec 9>lock && flock -n 9 || exit 0
+    mapfile -t removals < <(sed -n 's/^remove //p' "$folder/addons" 2>/dev/null)
+    [ "${#addons[@]}${#removals[@]}" != 00 ] && mkdir -p "$addon_state" && cd "$addon_state" && exec 9>lock && flock -n 9 || exit 0
     rm -f starting
     # shellcheck disable=SC2016 # a Go template
     reported=$(addon_kubectl -n kube-system get configmap jeroboam-addons --ignore-not-found \
         -o 'go-template={{range $name, $state := .data}}{{$name}}={{$state}}{{"\n"}}{{end}}') || exit 0
     if [ -z "$reported" ]; then
+        [ "${#addons[@]}" != 0 ] || exit 0
         # All names at once and without the Lease, so that the cluster is not healthy while some are missing or no master can act.
         names=("${addons[@]%% *}")
         names=("${names[@]/%/=installing}")
         addon_kubectl -n kube-system create configmap jeroboam-addons "${names[@]/#/--from-literal=}" >/dev/null
     fi
     addon_lease || exit 0
+    for line in "${removals[@]}"; do
+        read -r addon namespace <<<"$line"
+        output=$(addon_remove 2>&1) || addon_report "failed to uninstall: ${output##*$'\n'}"
+    done
     renewed=$SECONDS
     for line in "${addons[@]}"; do
         read -r addon namespace workload_namespace cloud repository chart version values <<<"$line"

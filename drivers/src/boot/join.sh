@@ -1,7 +1,7 @@
 #!/bin/bash
 # The program in a node's user data. Without arguments, it redeems the node's token for the boot script, and runs that.
 # With SUCCESS or FAILURE and a reason, it reports the result of the boot. POLL and a step is a heartbeat.
-# A CA rotation sets JOIN_TOKEN, and uses POLL with a phase.
+# A CA rotation sets JOIN_TOKEN, and uses POLL with a phase. PART and a number fetches a part of a snapshot into join.part.
 
 folder=/etc/jeroboam
 # A token expires after this many seconds at the latest.
@@ -17,7 +17,7 @@ send() {
     for proxy in '' "$(<"$folder/join.proxy")"; do
         status=$(printf '{"token": "%s", "claim": "%s", %s}' "${JOIN_TOKEN:-$(<"$folder/join.token")}" "$(<"$folder/join.claim")" "$1" |
             curl -sS -m 30 --connect-timeout 10 -x "$proxy" --cacert "$folder/join.crt" -H 'Content-Type: application/json' -d @- \
-                -o "$folder/join.response" -w '%{http_code}' "$(<"$folder/join.url")" 2>"$folder/join.error") && echo "$status" && return
+                -o "$folder/join.${output:-response}" -w '%{http_code}' "$(<"$folder/join.url")" 2>"$folder/join.error") && echo "$status" && return
     done
     echo 000
 }
@@ -61,4 +61,4 @@ report() {
     return 1
 }
 
-if [ $# = 0 ]; then fetch; elif [ "$1" = POLL ]; then send "\"reason\": \"$2\""; else report "$@"; fi
+case ${1:-} in '') fetch ;; POLL) send "\"reason\": \"$2\"" ;; PART) output=part send "\"part\": $2" ;; *) report "$@" ;; esac

@@ -1,6 +1,7 @@
 
 # A master of the driver `openstack`. The owner lets one master boot at a time, and sets $START: `init` for the first, `join` for the others
-# and their successors, and `restore` for the successor of an only master, whose etcd data is on its volume.
+# and their successors, `restore` for the successor of an only master, whose etcd data is on its volume, and `snapshot` for the first
+# master of a restore.
 # shellcheck shell=bash disable=SC2154,SC2153 # common.sh and the node's settings define these variables
 
 # A service: a new trust arrives in a Secret. systemd restarts it when the watch ends.
@@ -9,6 +10,34 @@ follow() {
     [ -s /etc/openstack/cloud.conf ] || entrust "$TRUST"
     kubectl -n kube-system get secrets --field-selector metadata.name=jeroboam-trust --watch -o 'jsonpath={.data.trust}{"\n"}' |
         while read -r trust; do entrust "$(base64 -d <<<"$trust")"; done
+}
+
+# The group of the short-lived credentials with the role viewer. kubeadm has bound that of the administrators.
+bind_viewers() {
+    local subjects='subjects: [{kind: Group, name: "jeroboam:viewers"}]' role='roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole'
+    kube apply --server-side -f - <<CONFIG
+{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: "jeroboam:view-nodes"},
+ rules: [{apiGroups: [""], resources: [nodes, persistentvolumes], verbs: [get, list, watch]}]}
+---
+{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRoleBinding, metadata: {name: "jeroboam:view-nodes"}, $subjects,
+ $role, name: "jeroboam:view-nodes"}}
+---
+{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRoleBinding, metadata: {name: "jeroboam:view"}, $subjects, $role, name: view}}
+CONFIG
+}
+
+# A service: a change or an upgrade puts the add-ons' manifest into a Secret. systemd restarts it when the watch ends.
+follow_settings() {
+    local manifest
+    bind_viewers || return 1
+    kubectl -n kube-system get secrets --field-selector metadata.name=jeroboam-addons --watch -o 'jsonpath={.data.manifest}{"\n"}' |
+        while read -r manifest; do
+            manifest=$(base64 -d <<<"$manifest") || continue
+            [ "$manifest" != "$(cat "$folder/addons" 2>/dev/null)" ] || continue
+            replace addons <<<"$manifest"
+            [ -e /etc/systemd/system/jeroboam-trusts.service ] || daemon trusts follow
+            [ -e /etc/systemd/system/jeroboam-addons.service ] || daemon addons keep_addons
+        done
 }
 
 # The autoscaler's client of the members. Its first line changes with the CA and the year, so that the certificate is then replaced.
@@ -54,10 +83,12 @@ start_control_plane() {
         join_masters
         return
     fi
+    [ "$START" != snapshot ] || restore_snapshot
     # Starting an existing cluster empty would hide the loss.
     [ "$START" = init ] || [ -d /var/lib/etcd/member ] || fail "the only master has lost its etcd data"
     run_kubeadm init --config "$folder/init.yaml" --skip-token-print
     replace_stale_node
+    [ "$START" != snapshot ] || forget_other_masters
 }
 
 boot() {
@@ -69,9 +100,11 @@ boot() {
         touch "$folder/joined"
     fi
     await 300 "the API server" api_is_ready "$ADDRESS"
+    [ ! -s "$folder/tunnel.token" ] || daemon tunnel keep_tunnel
     [ "$POD_NETWORK" != built-in ] || allow_listing_nodes
     daemon renewal renew_expiring_certificates
     [ ! -s "$folder/addons" ] || daemon addons keep_addons
+    daemon settings follow_settings
     finish_boot
     [ "$START" = init ] || upgrade_kubeadm_addons
 }

@@ -81,6 +81,8 @@ pub(crate) const JOINED: Scripts = Scripts {
         include_str!("addons.sh"),
         JOINED_NODE,
         include_str!("joined-master.sh"),
+        include_str!("joined-restore.sh"),
+        include_str!("joined-tunnel.sh"),
     ],
     minion: &[COMMON, KUBEADM_NODE, JOINED_NODE, include_str!("joined-worker.sh")],
 };

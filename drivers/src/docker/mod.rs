@@ -19,7 +19,7 @@ pub(crate) mod networks;
 pub(crate) mod observe;
 pub(crate) mod output;
 pub(crate) mod spec;
-mod transport;
+pub(crate) mod transport;
 pub(crate) mod volumes;
 
 pub use client::Client;

@@ -57,7 +57,7 @@ fn over(connector: impl Connect + Clone + Send + Sync + 'static, address: String
 }
 
 /// Builds the TLS configuration from the CA and the client certificate.
-pub(super) fn config(access: &Access) -> Result<ClientConfig, Error> {
+pub(crate) fn config(access: &Access) -> Result<ClientConfig, Error> {
     let mut roots = RootCertStore::empty();
     for authority in certificates(access.authority.as_deref().unwrap_or_default())? {
         roots.add(authority).map_err(|error| unusable(&error))?;

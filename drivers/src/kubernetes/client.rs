@@ -12,8 +12,9 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use http::{Method, Request, Response, Uri, header};
 use http_body_util::{BodyExt, Limited};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use kube::{
-    client::Body,
+    client::{Body, ConfigExt as _},
     config::{AuthInfo, Config},
 };
 use rustls_pki_types::{CertificateDer, pem::PemObject};
@@ -24,6 +25,7 @@ use crate::{
     caller,
     error::Error,
     kubernetes::error::{CallError, ErrorResponse},
+    tunnel::Tunnel,
 };
 
 /// The connect timeout.
@@ -39,6 +41,7 @@ pub struct Client {
     uri: Uri,
     access: Access,
     cached: Mutex<Option<kube::Client>>,
+    tunnel: Option<Tunnel>,
 }
 
 impl fmt::Debug for Client {
@@ -78,7 +81,12 @@ impl Client {
         if !matches!(uri.scheme_str(), Some("http" | "https")) || uri.host().is_none_or(str::is_empty) || uri.query().is_some() {
             return Err(refused());
         }
-        Ok(Self { address: address.to_owned(), uri, access, cached: Mutex::new(None) })
+        Ok(Self { address: address.to_owned(), uri, access, cached: Mutex::new(None), tunnel: None })
+    }
+
+    /// Makes it connect through `tunnel`, if there is one. The address then only names the server in its certificate.
+    pub(crate) fn through(self, tunnel: Option<Tunnel>) -> Self {
+        Self { tunnel, ..self }
     }
 
     /// Returns the address as configured.
@@ -96,7 +104,7 @@ impl Client {
         if let Some(client) = cached.as_ref() {
             return Ok(client.clone());
         }
-        let client = kube::Client::try_from(self.config()?).map_err(|failure| Error::from(CallError::from(failure)))?;
+        let client = self.build(self.config()?)?;
         *cached = Some(client.clone());
         Ok(client)
     }
@@ -105,7 +113,15 @@ impl Client {
     pub(crate) fn with_current_caller(&self) -> Result<kube::Client, Error> {
         let mut config = self.config()?;
         config.headers = caller::current_headers().into_iter().filter_map(|(name, value)| Some((name?, value))).collect();
-        kube::Client::try_from(config).map_err(|failure| Error::from(CallError::from(failure)))
+        self.build(config)
+    }
+
+    fn build(&self, config: Config) -> Result<kube::Client, Error> {
+        let built = match self.tunnel.clone() {
+            None => kube::Client::try_from(config),
+            Some(tunnel) => tunneled(&config, tunnel),
+        };
+        built.map_err(|failure| Error::from(CallError::from(failure)))
     }
 
     fn config(&self) -> Result<Config, Error> {
@@ -178,6 +194,18 @@ impl Client {
         let response = self.send(Method::GET, path, &Payload::Nothing).await?;
         Ok(response.into_body().into_data_stream().map_err(|failure| Error::from(CallError::from(failure))).boxed())
     }
+}
+
+/// Builds a client that authenticates with its certificate.
+fn tunneled(config: &Config, tunnel: Tunnel) -> Result<kube::Client, kube::Error> {
+    let dial = tower::service_fn(move |_: Uri| {
+        let Tunnel { cluster, dialer } = tunnel.clone();
+        Box::pin(async move { dialer.dial(cluster).await.map(TokioIo::new) })
+    });
+    let http = hyper_util::client::legacy::Client::builder(TokioExecutor::new())
+        .build::<_, Body>(config.rustls_https_connector_with_connector(dial)?);
+    let service = tower::ServiceBuilder::new().layer(config.base_uri_layer()).layer(config.extra_headers_layer()?).service(http);
+    Ok(kube::Client::new(service, config.default_namespace.clone()))
 }
 
 /// Runs `call` with a timeout. `what` names the action in the error.

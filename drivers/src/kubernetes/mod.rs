@@ -28,6 +28,7 @@ mod cordon;
 mod drain;
 mod engine;
 pub(crate) mod error;
+pub(crate) mod etcd;
 mod kubeadm;
 pub mod kubeconfig;
 mod list;

@@ -15,8 +15,9 @@ use model::{
 };
 
 use super::{
-    rotation, script,
+    rotation, script, snapshot,
     state::{self, Boot, CONFIG, Credential, HEAD, Heartbeat, MASTERS, Slot, State, Token},
+    store::Objects,
 };
 use crate::{desired::DesiredCluster, error::Error};
 
@@ -29,7 +30,12 @@ pub(super) const MAX_WRITES: u32 = 100;
 /// The least time between two recorded heartbeats. A node sends one per minute.
 const HEARTBEAT_MS: u64 = 50_000;
 
-pub(super) async fn respond(epoch: u64, desired: &DesiredCluster, request: &JoinRequest) -> Result<JoinResponse, Error> {
+pub(super) async fn respond(
+    epoch: u64,
+    desired: &DesiredCluster,
+    objects: Option<&Objects>,
+    request: &JoinRequest,
+) -> Result<JoinResponse, Error> {
     let (store, name) = (desired.ledger.store()?, format!("{TOKEN_PREFIX}{}", request.token));
     let Some(row) = store.rows(desired.id, &name).await?.into_iter().find(|row| row.name == name) else {
         return Ok(JoinOutcome::Denied.into());
@@ -47,6 +53,15 @@ pub(super) async fn respond(epoch: u64, desired: &DesiredCluster, request: &Join
     }
     let state = State::decode(&rows)?;
     let Some(slot) = state.slots.get(&token.node) else { return Ok(JoinOutcome::Denied.into()) };
+    if let Some(part) = request.part {
+        let restore = state.restoring().filter(|restore| token.claim.is_some() && slot.is_master() && part < restore.parts);
+        let Some((restore, objects)) = restore.zip(objects) else { return Ok(JoinOutcome::Denied.into()) };
+        return match snapshot::read(objects, desired, &restore.prefix, part).await {
+            Ok(data) => Ok(JoinResponse { data: data.bytes().to_vec(), ..JoinOutcome::Part.into() }),
+            Err(Error::Refused(text)) => Ok(JoinResponse { text, ..JoinOutcome::Unfit.into() }),
+            Err(error) => Err(error),
+        };
+    }
 
     let (mut boot, mut response) = (token.boot.clone(), JoinResponse::from(JoinOutcome::Noted));
     match (request.succeeded, version(slot, &request.kubeadm_version)) {
@@ -54,11 +69,11 @@ pub(super) async fn respond(epoch: u64, desired: &DesiredCluster, request: &Join
         (Some(false), _) => boot = Boot::Failed(request.reason.trim_start_matches(&format!("{}: ", slot.name())).to_owned()),
         (None, _) if is_heartbeat(request) => {}
         (None, Err(reason)) => {
-            (boot, response) = (Boot::Failed(reason.clone()), JoinResponse { outcome: JoinOutcome::Unfit.into(), text: reason })
+            (boot, response) = (Boot::Failed(reason.clone()), JoinResponse { text: reason, ..JoinOutcome::Unfit.into() })
         }
         (None, Ok(version)) if is_due(&state, slot) => {
             let text = script::render(desired, &state, slot, &version, request.systemd_cgroups).await?;
-            response = JoinResponse { outcome: JoinOutcome::Script.into(), text };
+            response = JoinResponse { text, ..JoinOutcome::Script.into() };
         }
         (None, Ok(_)) => {}
     }
@@ -98,8 +113,10 @@ fn version(slot: &Slot, kubeadm: &str) -> Result<String, String> {
 }
 
 /// Whether a node's addresses are known and, for a master, whether it is its turn: etcd admits one new member at a time.
+/// During a restore, a worker must not join the state that is being discarded.
 fn is_due(state: &State, slot: &Slot) -> bool {
     let has_addresses = slot.addresses.fixed.is_some() && (!slot.machine.node.floating_ip || slot.addresses.floating.is_some());
-    let waits_for = |earlier: &Slot| earlier.id < slot.id && (earlier.boot == Boot::Waiting || !state.head.initialized);
-    has_addresses && slot.server.is_some() && state.endpoint().is_some() && !(slot.is_master() && state.masters().any(waits_for))
+    let waits_for = |earlier: &Slot| earlier.id < slot.id && (earlier.boot == Boot::Waiting || state.lacks_etcd());
+    let waits = if slot.is_master() { state.masters().any(waits_for) } else { state.restoring().is_some() };
+    has_addresses && slot.server.is_some() && state.endpoint().is_some() && !waits
 }

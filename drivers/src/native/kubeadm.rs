@@ -86,11 +86,14 @@ impl Configuration<'_> {
 
     fn node(&self, kind: &str) -> Result<Value, Error> {
         let group = self.group.filter(|_| !self.slot.is_master());
-        let (labels, taints) = (group.map(node_labels::labels).transpose()?, group.map(node_labels::taints).transpose()?);
+        let [labels, taints] = match (self.slot.machine.registration.clone(), group) {
+            (None, Some(group)) => [node_labels::labels(group)?, node_labels::taints(group)?],
+            (recorded, _) => recorded.unwrap_or_default(),
+        };
         let provider_id = format!("openstack:///{}", self.slot.server.as_deref().unwrap_or_default());
         let own = [
-            ("node-labels", labels.as_deref().unwrap_or_default()),
-            ("register-with-taints", taints.as_deref().unwrap_or_default()),
+            ("node-labels", labels.as_str()),
+            ("register-with-taints", taints.as_str()),
             ("node-ip", self.slot.addresses.fixed.as_deref().unwrap_or_default()),
             ("provider-id", &provider_id),
         ];

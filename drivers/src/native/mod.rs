@@ -8,16 +8,22 @@
 //! `kubeadm`), and reports the result the same way. After that it contacts the members only during a CA rotation (`rotation`). A poll
 //! makes no call to the cloud: Kubernetes tells whether a node is alive. [`scaling`] translates for the cluster autoscaler.
 //!
+//! A change replaces the nodes whose `definition` differs from its target, and `forecast` predicts that for dry runs. Snapshots of etcd go
+//! through the cluster's API (`api`) to the operator's `store` (`snapshot`), and from there to a new first master on the join route.
+//!
 //! # Invariants
 //! * Only the first master of a cluster in which no master has ever booted starts an empty etcd.
 //! * The port, floating IP and volume of an only master are deleted only with the cluster.
 //! * A worker that has booted is removed only if the conductor names it, or its group has too many.
 //! * A node that has failed ends only the operations that wait for it.
 
+mod api;
 mod api_server;
 mod caches;
 mod capabilities;
+mod definition;
 mod describe;
+mod forecast;
 mod join;
 mod kubeadm;
 mod owner;
@@ -28,9 +34,11 @@ pub mod scaling;
 mod script;
 mod settings;
 mod slots;
+mod snapshot;
 mod spec;
 mod state;
 mod step;
+mod store;
 mod trust;
 mod user_data;
 
@@ -38,22 +46,25 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use model::{
-    cluster::master::MIN_MASTERS,
+    cluster::{master::MIN_MASTERS, upgrade::relabel},
     operation::Kind,
     peer::join::{JoinRequest, JoinResponse},
+    snapshot::{Contents, Snapshot},
     template::TemplateSpec,
 };
 use openstack::{HttpTransport, Limits, Rate, Session, Throttle, Transport, keystone, nova};
 use tokio::time::Instant;
 
 use self::{
+    api::Api,
     caches::Caches,
     owner::Owner,
     progress::Verdict,
     resolve::failed,
     step::{Edit, Step},
+    store::Objects,
 };
-pub use self::{capabilities::NativeCapabilities, settings::Settings};
+pub use self::{capabilities::NativeCapabilities, settings::Settings, store::Store};
 use crate::{
     caller::CallerTransport,
     cloud::{
@@ -98,6 +109,7 @@ struct Native {
     tenants: Tenants<Session>,
     sweep: Sweep<TaggedResource>,
     caches: Caches,
+    objects: Option<Objects>,
 }
 
 impl Native {
@@ -108,7 +120,8 @@ impl Native {
         let transport: Arc<dyn Transport> = Arc::new(Throttle::new(Arc::new(CallerTransport(wire)), rate));
         let session =
             Session::new(&cloud.auth_url, cloud.credentials.clone(), Arc::clone(&transport)).at(cloud.interface, cloud.region.clone());
-        Ok(Self { settings, session, transport, tenants: Tenants::default(), sweep: Sweep::default(), caches: Caches::default() })
+        let objects = settings.snapshots.as_ref().map(|store| Objects::open(store, cloud.authorities.as_deref())).transpose()?;
+        Ok(Self { settings, objects, session, transport, tenants: Tenants::default(), sweep: Sweep::default(), caches: Caches::default() })
     }
 
     fn session(&self, project: &str) -> Result<Arc<Session>, Error> {
@@ -132,11 +145,21 @@ impl Native {
         })
     }
 
-    /// Returns the address of the cluster's API, if the members may connect to it.
-    fn api_address(&self, cluster: &DesiredCluster, state: &state::State) -> Result<String, Error> {
-        let provisioned = require(describe::provisioned(cluster, state))?;
-        self.check_addresses(&provisioned)?;
-        require(provisioned.api_address)
+    fn objects(&self) -> Result<&Objects, Error> {
+        self.objects
+            .as_ref()
+            .ok_or_else(|| Error::Refused("the cluster's owner lacks the setting drivers.openstack.snapshot_store".to_owned()))
+    }
+
+    /// Reads all parts of a snapshot once, so that no master is deleted for one that cannot be restored.
+    async fn verify(&self, mark: &Mark, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<(), Error> {
+        if owner::read(cluster).await?.head.restore.is_some_and(|restore| restore.operation == mark.operation.to_string()) {
+            return Ok(());
+        }
+        for part in 0..snapshot.contents.as_ref().map_or(0, |contents| contents.parts) {
+            snapshot::read(self.objects()?, cluster, &store::prefix(snapshot, snapshot.attempts), part).await?;
+        }
+        Ok(())
     }
 
     /// Stores the public key of a new cluster's key pair, which only its creator can read.
@@ -164,6 +187,14 @@ impl Native {
         };
         Ok(marked.into_iter().filter_map(tagged).collect())
     }
+}
+
+/// Returns the cluster as an upgrade to `to` leaves it, for defining its new nodes.
+fn upgraded(cluster: &DesiredCluster, to: &TemplateSpec) -> DesiredCluster {
+    let mut upgraded = cluster.clone();
+    relabel(&mut upgraded.spec.labels, &cluster.template, to, true);
+    upgraded.template.image_id.clone_from(&to.image_id);
+    upgraded
 }
 
 fn require<T>(found: Option<T>) -> Result<T, Error> {
@@ -258,11 +289,49 @@ impl Provisioner for Native {
     }
 
     async fn surge(&self, mark: &Mark, cluster: &DesiredCluster, to: &TemplateSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
-        self.edit_nodes(mark, cluster, Edit::Surge(to, nodes)).await
+        self.edit_nodes(mark, &upgraded(cluster, to), Edit::Surge(to, nodes)).await
     }
 
     async fn upgrade(&self, mark: &Mark, cluster: &DesiredCluster, to: &TemplateSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
-        self.edit_nodes(mark, cluster, Edit::Upgrade(to, nodes)).await
+        self.edit_nodes(mark, &upgraded(cluster, to), Edit::Upgrade(to, nodes)).await
+    }
+
+    async fn add_successors(&self, mark: &Mark, cluster: &DesiredCluster, nodes: &[String]) -> Result<Progress<()>, Error> {
+        self.edit_nodes(mark, cluster, Edit::AddSuccessors(nodes)).await
+    }
+
+    async fn retire_nodes(&self, mark: &Mark, cluster: &DesiredCluster, nodes: &[String]) -> Result<Progress<()>, Error> {
+        self.edit_nodes(mark, cluster, Edit::Retire(nodes)).await
+    }
+
+    async fn publish_settings(&self, cluster: &DesiredCluster) -> Result<(), Error> {
+        let state = owner::read(cluster).await?;
+        let Some(config) = state.config.as_ref().filter(|config| !config.addons.manifest.is_empty()) else { return Ok(()) };
+        let api = Api::new(&self.settings, cluster, &state).await?;
+        // A restored state may have a trust that has been revoked since.
+        if let Some(trust) = cluster.ledger.store()?.trust(cluster.id).await?.filter(|_| config.needs_trust) {
+            trust::install(&api, &trust).await?;
+        }
+        api.write_secret("jeroboam-addons", "manifest", &config.addons.manifest_for(&api.version().await?)).await
+    }
+
+    fn takes_snapshots(&self) -> bool {
+        self.objects.is_some()
+    }
+
+    async fn take_snapshot(&self, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<Contents, Error> {
+        let (objects, state) = (self.objects()?, owner::read(cluster).await?);
+        let api = Api::new(&self.settings, cluster, &state).await?;
+        with_timeout(limit::SNAPSHOT, "deliver a snapshot", Box::pin(snapshot::take(objects, &api, &state, snapshot))).await
+    }
+
+    async fn delete_snapshot(&self, _cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<(), Error> {
+        with_timeout(limit::SNAPSHOT, "delete a snapshot", self.objects()?.delete(snapshot)).await
+    }
+
+    async fn restore(&self, mark: &Mark, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<Progress<()>, Error> {
+        with_timeout(limit::SNAPSHOT, "deliver a snapshot", self.verify(mark, cluster, snapshot)).await?;
+        self.edit_nodes(mark, cluster, Edit::Restore(snapshot)).await
     }
 
     async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
@@ -281,12 +350,12 @@ impl Provisioner for Native {
     async fn install_trust(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         let state = owner::read(cluster).await?;
         if let Some(trust) = cluster.trust.as_ref().filter(|_| state.config.as_ref().is_some_and(|config| config.needs_trust)) {
-            with_timeout(limit::CHANGE, "store the trust", trust::install(cluster, &self.api_address(cluster, &state)?, trust)).await?;
+            trust::install(&Api::new(&self.settings, cluster, &state).await?, trust).await?;
         }
         Ok(Progress::Done(()))
     }
 
     async fn join(&self, epoch: u64, cluster: &DesiredCluster, request: &JoinRequest) -> Result<JoinResponse, Error> {
-        Box::pin(join::respond(epoch, cluster, request)).await
+        Box::pin(join::respond(epoch, cluster, self.objects.as_ref(), request)).await
     }
 }

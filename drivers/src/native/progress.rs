@@ -103,7 +103,7 @@ impl State {
             let problems = if problems.is_empty() { problems } else { format!("; {problems}") };
             return Verdict::Working(format!("waiting for the cloud: {}{problems}", self.head.pending));
         }
-        let is_hopeless = !self.head.initialized && self.masters().next().is_some_and(Slot::has_failed);
+        let is_hopeless = self.lacks_etcd() && self.masters().next().is_some_and(Slot::has_failed);
         let steps = self.steps();
         let describe = |slot: &Slot| steps.get(&slot.id).map_or_else(|| slot.name(), |step| format!("{} ({step})", slot.name()));
         let waiting = summary(own().filter(|slot| slot.boot == Boot::Waiting).map(describe), ", ");

@@ -3,6 +3,7 @@
 use infrastructure::spec::{Balancer, Flavor, Network, Node, Tier, Volume};
 use model::{
     driver::Subject,
+    ledger::digest,
     nodegroup::{DEFAULT_MASTER, NodeGroup},
 };
 use openstack::{Collection, Session, cinder, glance, neutron, nova};
@@ -10,14 +11,15 @@ use openstack::{Collection, Session, cinder, glance, neutron, nova};
 use super::{
     NAME, Settings,
     api_server::ApiServer,
+    definition,
     state::{Config, Machine},
 };
 use crate::{
     cloud::{
         capabilities,
         kubeadm::{self, Options},
-        labels::{self, BARE_METAL, LoadBalancer, Placement},
-        services,
+        labels::{self, BARE_METAL, Labels, LoadBalancer, Placement},
+        node_labels, services,
     },
     desired::DesiredCluster,
     error::Error,
@@ -95,7 +97,35 @@ pub(super) async fn config(
         options: options.with_addons(&addons),
         addons,
         needs_trust: catalog.calls_cloud(desired, cloud)?,
+        source: Some(source(desired)),
     })
+}
+
+fn source(desired: &DesiredCluster) -> String {
+    digest(&serde_json::json!([desired.spec.labels, desired.template.image_id]).to_string())
+}
+
+/// Brings the settings that follow the labels up to date. The add-ons then come from the current catalog.
+pub(super) async fn refresh(settings: &Settings, desired: &DesiredCluster, config: &mut Config) -> Result<(), Error> {
+    let source = Some(source(desired));
+    if config.source == source {
+        return Ok(());
+    }
+    let desired = &DesiredCluster { trust: desired.ledger.store()?.trust(desired.id).await?, ..desired.clone() };
+    let (cloud, Options { pods, services, insecure_registry, .. }) = (&settings.cloud, config.options.clone());
+    let (options, catalog) = (
+        Options { pods, services, insecure_registry, ..Options::of(desired)? },
+        cloud.addons.with_external_grpc(settings.autoscaler_address.clone()),
+    );
+    let addons = catalog.plan(desired, cloud, &options.pods, &config.volume_zones)?.after(&config.addons);
+    let (api_server, needs_trust) = (ApiServer::of(&desired.spec.labels, &options.api_server)?, catalog.calls_cloud(desired, cloud)?);
+    *config = Config { options: options.with_addons(&addons), api_server, addons, needs_trust, source, ..config.clone() };
+    Ok(())
+}
+
+/// Whether a new cluster's API gets no floating IP.
+pub(super) fn is_private(desired: &DesiredCluster, config: &Config) -> bool {
+    !config.balancer.as_ref().map_or(desired.spec.floating_ip_enabled, |balancer| balancer.floating_ip)
 }
 
 async fn network(session: &Session, desired: &DesiredCluster) -> Result<Network, Error> {
@@ -138,11 +168,22 @@ pub(super) fn image_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) ->
     group.image_id.as_deref().unwrap_or(&desired.template.image_id)
 }
 
-pub(super) async fn image_id(session: &Session, ident: &str) -> Result<String, Error> {
+async fn image_id(session: &Session, ident: &str) -> Result<String, Error> {
     only("image", ident, glance::images(session, ident).await.map_err(failed("the image"))?.into_iter().map(|image| image.id))
 }
 
-/// Defines a group's new nodes. The default groups use the cluster's flavors, labels and volume size.
+/// The default groups use the cluster's labels, flavors and volume size.
+pub(super) fn labels_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -> &'a Labels {
+    if group.is_default { &desired.spec.labels } else { &group.labels }
+}
+
+pub(super) fn flavor_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -> &'a str {
+    let (spec, own) = (&desired.spec, group.flavor_id.as_deref().filter(|_| !group.is_default));
+    if group.name == DEFAULT_MASTER { spec.master_flavor_id.as_deref() } else { own.or(spec.flavor_id.as_deref()) }
+        .unwrap_or(DEFAULT_FLAVOR)
+}
+
+/// Defines a group's new nodes.
 pub(super) async fn machine(
     session: &Session,
     config: &Config,
@@ -150,21 +191,24 @@ pub(super) async fn machine(
     group: &NodeGroup,
     image: &str,
 ) -> Result<Machine, Error> {
-    let (spec, own, is_master) = (&desired.spec, Some(group).filter(|group| !group.is_default), group.name == DEFAULT_MASTER);
-    let (labels, bare_metal) = (own.map_or(&spec.labels, |group| &group.labels), desired.template.server_type == BARE_METAL);
-    let placement = Placement::of(labels, is_master && group.node_count > 1)?;
-    let flavor =
-        if is_master { spec.master_flavor_id.as_ref() } else { own.and_then(|group| group.flavor_id.as_ref()).or(spec.flavor_id.as_ref()) };
-    let ident = flavor.map_or(DEFAULT_FLAVOR, String::as_str);
+    let (mut machine, ident) = (draft(&config.volume_zones, desired, group, image)?, flavor_of(desired, group));
     let (flavor, image_id) = tokio::join!(nova::any_flavor(session, ident), image_id(session, image));
     let missing = || Error::Refused(format!("the flavor {ident:?} of the node group {} does not exist", group.name));
     let flavor = flavor.map_err(failed("the flavor"))?.ok_or_else(missing)?;
+    (machine.node.flavor, machine.node.image) = (Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram }, image_id?);
+    Ok(machine)
+}
 
+/// Like [`machine`], without the cloud: the flavor has no size, and it and the image may be names.
+pub(super) fn draft(volume_zones: &[String], desired: &DesiredCluster, group: &NodeGroup, image: &str) -> Result<Machine, Error> {
+    let (spec, own, is_master) = (&desired.spec, Some(group).filter(|group| !group.is_default), group.name == DEFAULT_MASTER);
+    let (labels, bare_metal) = (labels_of(desired, group), desired.template.server_type == BARE_METAL);
+    let placement = Placement::of(labels, is_master && group.node_count > 1)?;
     let zone = placement.zone.map(str::to_owned);
     let volume = |(size, kind): (u32, Option<&str>)| Volume {
         size_gb: size.into(),
         volume_type: kind.map(str::to_owned),
-        zone: zone.clone().filter(|zone| config.volume_zones.contains(zone)),
+        zone: zone.clone().filter(|zone| volume_zones.contains(zone)),
     };
     let docker_volume =
         (labels::docker_volume(desired, own.and_then(|group| group.docker_volume_size))?, labels::get(labels, "docker_volume_type"));
@@ -172,8 +216,8 @@ pub(super) async fn machine(
     let node = Node {
         name: String::new(),
         tier: if is_master { Tier::Masters } else { Tier::Workers },
-        image: image_id?,
-        flavor: Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram },
+        image: image.to_owned(),
+        flavor: Flavor { id: flavor_of(desired, group).to_owned(), cores: 0, ram_mb: 0 },
         boot_volume: placement.boot_volume_size.map(|size| volume((size, placement.boot_volume_type))),
         data_volume: Some(data_volume).filter(|(size, _)| *size > 0).map(volume),
         zone,
@@ -181,6 +225,13 @@ pub(super) async fn machine(
         bare_metal,
         is_permanent: false,
     };
-    let (policy, kube_tag) = (placement.policy.map(str::to_owned), if is_master { kubeadm::version(&spec.labels)? } else { String::new() });
-    Ok(Machine { group: group.name.clone(), node, image: image.to_owned(), policy, kube_tag })
+    Ok(Machine {
+        group: group.name.clone(),
+        node,
+        image: image.to_owned(),
+        policy: placement.policy.map(str::to_owned),
+        kube_tag: if is_master { kubeadm::version(&spec.labels)? } else { String::new() },
+        definition: Some(definition::of(desired, group)),
+        registration: if is_master { None } else { Some([node_labels::labels(group)?, node_labels::taints(group)?]) },
+    })
 }

@@ -7,8 +7,6 @@
 //! Nodes keep polling until the rotation is recorded as successful. A retry, or a rotation to yet another CA, therefore reaches them even
 //! if the masters no longer accept the owner's certificate. It starts with the first phase again.
 
-use std::time::Duration;
-
 use futures::{StreamExt as _, stream};
 use http::Method;
 use model::{
@@ -21,6 +19,7 @@ use serde_json::json;
 
 use super::{
     Native,
+    api::Api,
     join::MAX_WRITES,
     owner::Owner,
     progress::{Verdict, summary},
@@ -112,7 +111,7 @@ impl Native {
         let new = cluster.authorities.coming_certificate(Purpose::Cluster).ok_or_else(|| Error::Refused(missing.to_owned()))?;
         let (owner, now_ms) = (Owner::load(cluster, mark.epoch, &self.settings).await?, cluster.ledger.store()?.now_ms());
         let (mut state, operation) = (owner.state(), mark.operation.to_string());
-        let address = self.api_address(cluster, &state)?;
+        let api = Api::new(&self.settings, cluster, &state).await?;
         if state.head.rotation.as_ref().is_none_or(|rotation| rotation.operation != operation) {
             // A key that cannot be read fails the operation before any node is involved.
             cluster.authorities.coming(Purpose::Cluster).await?;
@@ -121,7 +120,7 @@ impl Native {
         state = owner.save(state, None).await?;
         let silent = state.silent_nodes(now_ms);
         if let Some(progress) = state.head.rotation.as_mut().filter(|_| !silent.is_empty()) {
-            let notified = tokio::time::timeout(limit::CHANGE, notify(cluster, &address, silent, now_ms)).await;
+            let notified = tokio::time::timeout(limit::CHANGE, notify(&api.client, silent, now_ms)).await;
             let error = notified.map_or_else(|_| Some("timed out".to_owned()), |result| result.err().map(|error| error.to_string()));
             (progress.notified_ms, progress.problem) = (Some(now_ms), error.map(|error| format!("failed to notify a node: {error}")));
             state = owner.save(state, None).await?;
@@ -134,11 +133,9 @@ impl Native {
     }
 }
 
-/// Annotates these Nodes through the API at `address`. One failure does not hold up the others.
-async fn notify(desired: &DesiredCluster, address: &str, nodes: Vec<String>, now_ms: u64) -> Result<(), Error> {
-    let access = desired.authorities.access(desired.ledger.store()?.wall_ms(), Duration::from_secs(3600)).await?;
-    let (client, patch) = (&Client::new(address, access)?, json!({"metadata": {"annotations": {"jeroboam.rotation": now_ms.to_string()}}}));
-    let patch = &Payload::Merge(patch);
+/// Annotates these Nodes. One failure does not hold up the others.
+async fn notify(client: &Client, nodes: Vec<String>, now_ms: u64) -> Result<(), Error> {
+    let patch = &Payload::Merge(json!({"metadata": {"annotations": {"jeroboam.rotation": now_ms.to_string()}}}));
     let annotate = |node: String| async move { client.bytes(Method::PATCH, &format!("/api/v1/nodes/{node}"), patch).await.map(drop) };
     let results: Vec<_> = stream::iter(nodes).map(annotate).buffer_unordered(CONCURRENT_NOTIFICATIONS).collect().await;
     Ok(results.into_iter().collect::<Result<(), _>>()?)
@@ -181,7 +178,7 @@ pub(super) async fn respond(
     if next != follower || text.is_some() {
         write(Some(state::encode(&Follower { writes: next.writes.saturating_add(1), ..next })?)).await?;
     }
-    Ok(text.map_or_else(|| JoinOutcome::Noted.into(), |text| JoinResponse { outcome: JoinOutcome::Script.into(), text }))
+    Ok(text.map_or_else(|| JoinOutcome::Noted.into(), |text| JoinResponse { text, ..JoinOutcome::Script.into() }))
 }
 
 /// Returns the lines that replace a node's files, or `None` if a later rotation has staged another CA and not yet begun.

@@ -130,7 +130,7 @@ fn instances(state: &State, group: &NodeGroup, leaving: &[String]) -> Vec<Instan
     instances
 }
 
-fn template(state: &State, group: &NodeGroup, Shape { flavor, zone }: &Shape) -> Template {
+fn template(state: &State, group: &NodeGroup, Shape { flavor, zone, .. }: &Shape) -> Template {
     let flags = state.config.iter().flat_map(|config| &config.options.kubelet);
     let pods = flags.filter(|(name, _)| name == "max-pods").filter_map(|(_, value)| value.parse().ok()).next_back().unwrap_or(MAX_PODS);
     let own = node_labels::labels(group).unwrap_or_default();

@@ -1,7 +1,9 @@
 //! Renders the boot script that a node gets for its token: the shared functions, its settings, and its files and keys.
 
+use std::collections::BTreeMap;
+
 use certificates::{CertificateAuthority, Client, PrivateKey};
-use model::cluster_secrets::Purpose;
+use model::{cluster_secrets::Purpose, ledger::digest};
 use secrets::Secret;
 
 use super::{
@@ -19,13 +21,24 @@ use crate::{
 
 /// The files of the keys that all masters share. The two CAs are not those whose certificates tenants can request: one of the front
 /// proxy's can impersonate every user.
-const KEYS: [&str; 3] = ["etcd.key", "front-proxy.key", "accounts.key"];
+const KEYS: [&str; 3] = [ETCD_KEY, "front-proxy.key", "accounts.key"];
+pub(super) const ETCD_KEY: &str = "etcd.key";
 
-/// Generates the provisioner's secret: a JSON object with the keys of [`KEYS`].
-pub(super) fn generate_keys() -> Result<Secret, Error> {
+/// Generates the provisioner's secret: a JSON object with the keys of [`KEYS`]. For a private cluster it also has the secret that opens
+/// tunnels, whose digest is returned.
+pub(super) fn generate_keys(is_private: bool) -> Result<(Secret, Option<String>), Error> {
     let keys = KEYS.iter().map(|name| Ok((*name, PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?)));
     let keys: Vec<_> = keys.collect::<Result<_, Error>>()?;
-    state::encode(&keys.iter().map(|(name, key)| (name, key.pem())).collect::<std::collections::BTreeMap<_, _>>()).map(Secret::new)
+    let tunnel = is_private.then(Secret::password).transpose().map_err(|error| Error::Broken(error.to_string()))?;
+    let tunnel = tunnel.as_ref().and_then(Secret::text);
+    let files = keys.iter().map(|(name, key)| (*name, key.pem())).chain(tunnel.map(|secret| ("tunnel.token", secret)));
+    Ok((Secret::new(state::encode(&BTreeMap::from_iter(files))?), tunnel.map(digest)))
+}
+
+/// Returns the files of the provisioner's secret by name.
+pub(super) async fn keys(desired: &DesiredCluster) -> Result<BTreeMap<String, String>, Error> {
+    serde_json::from_slice(desired.ledger.store()?.secret(desired.id).await?.bytes())
+        .map_err(|_| Error::Refused("the keys of the cluster's masters cannot be read".to_owned()))
 }
 
 pub(super) async fn render(
@@ -50,10 +63,8 @@ pub(super) async fn render(
     let authority = desired.authorities.open(Purpose::Cluster).await?;
     let mut files = vec![hold("ca.crt", authority.certificate_pem()), hold("join.yaml", &kubeadm.join()?)];
     if slot.is_master() {
-        let keys: std::collections::BTreeMap<String, String> = serde_json::from_slice(store.secret(desired.id).await?.bytes())
-            .map_err(|_| Error::Refused("the keys of the cluster's masters cannot be read".to_owned()))?;
-        files.extend(keys.iter().map(|(name, key)| hold(name, key)));
-        files.push(hold("addons", &config.addons.manifest));
+        files.extend(keys(desired).await?.iter().map(|(name, key)| hold(name, key)));
+        files.push(hold("addons", &config.addons.manifest_for(version)));
         files.extend(config.api_server.audit_policy().map(|policy| hold(AUDIT_POLICY, &policy)));
         files.extend([hold("init.yaml", &kubeadm.init(false)?), hold("shared.yaml", &kubeadm.init(true)?)]);
     }
@@ -91,6 +102,7 @@ fn settings(state: &State, slot: &Slot) -> Result<Vec<(&'static str, String)>, E
     let predecessors: Vec<_> = slot.predecessors.iter().filter(|address| !masters.contains(address)).cloned().collect();
     let start = match (state.head.initialized, state.is_permanent(slot)) {
         (false, _) => "init",
+        (true, _) if state.restoring().is_some() => "snapshot",
         (true, true) => "restore",
         (true, false) => "join",
     };
@@ -101,6 +113,7 @@ fn settings(state: &State, slot: &Slot) -> Result<Vec<(&'static str, String)>, E
         ("ADDRESS", slot.addresses.fixed.clone().unwrap_or_default()),
         ("VOLUME", slot.volume.clone().unwrap_or_default()),
         ("START", start.to_owned()),
+        ("SNAPSHOT_PARTS", state.restoring().map_or(0, |restore| restore.parts).to_string()),
         ("PREDECESSORS", predecessors.join(" ")),
         ("MASTERS", masters.join(" ")),
         ("BALANCER", state.head.balancer.fixed.clone().unwrap_or_default()),

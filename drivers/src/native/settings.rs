@@ -2,6 +2,7 @@
 
 use std::{num::NonZeroU32, time::Duration};
 
+use super::Store;
 use crate::cloud;
 
 /// The cloud, and the way from its servers to the members.
@@ -13,6 +14,10 @@ pub struct Settings {
     pub join_url: String,
     /// The `host:port` at which a cluster's autoscaler reaches the members, if they serve it.
     pub autoscaler_address: Option<String>,
+    /// The store for snapshots of etcd, if there is one.
+    pub snapshots: Option<Store>,
+    /// Whether members reach a new cluster whose API has no floating IP through tunnels, instead of a route.
+    pub tunnels: bool,
     /// The time from a server's start until its node must have redeemed its token.
     pub boot_timeout: Duration,
     /// The most requests that this member starts per second and service.

@@ -2,6 +2,7 @@
 
 use infrastructure::{Addresses, Change, Stage, spec::NodeId};
 use model::{
+    cluster::master::MIN_MASTERS,
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup},
     operation::Machine as Reference,
 };
@@ -16,6 +17,11 @@ pub(super) fn prefix(group: &NodeGroup) -> String {
         DEFAULT_WORKER => "minion".to_owned(),
         _ => format!("minion-{}", group.serial),
     }
+}
+
+/// Returns a node's host name. Names sort numerically up to a million.
+pub(super) fn name(prefix: &str, index: u64) -> String {
+    format!("{prefix}-{index:06}")
 }
 
 /// Returns the number of nodes that a group should have.
@@ -105,6 +111,22 @@ impl State {
     /// Whether a master has failed to boot in an earlier operation.
     pub(super) fn has_failed_earlier(&self, slot: &Slot) -> bool {
         slot.is_master() && slot.has_failed() && slot.operation != self.head.operation
+    }
+
+    /// Removes a master that is no member of etcd.
+    pub(super) fn remove_master(&mut self, id: &NodeId) {
+        self.slots.remove(id);
+        self.head.settled_ms = None;
+    }
+
+    /// Fails if a new server for this master could not get the cluster's state.
+    pub(super) fn check_restart(&self, slot: &Slot) -> Result<(), Error> {
+        let has_peers = self.masters().count() >= MIN_MASTERS as usize;
+        if self.lacks_etcd() || has_peers || slot.boot != Boot::Up || (self.is_permanent(slot) && slot.volume.is_some()) {
+            return Ok(());
+        }
+        let remedy = format!("that needs {MIN_MASTERS} masters, or one with a volume for etcd");
+        Err(Error::Refused(format!("cannot replace the server of {} without losing the cluster's state: {remedy}", slot.name())))
     }
 
     /// Gives a master a new server of this definition.

@@ -8,7 +8,7 @@ use infrastructure::{
     Addresses, Entry, Failure, Ledger, Role, Stage,
     spec::{Balancer, Flavor, Network, Node, NodeId, Tier},
 };
-use model::ledger::{LedgerRow, TOKEN_PREFIX};
+use model::ledger::{LedgerRow, TOKEN_PREFIX, TUNNEL};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::api_server::ApiServer;
@@ -53,6 +53,20 @@ pub(super) struct Head {
     /// The servers that the groups of an autoscaled cluster get, by [`NodeId::group`]. An empty group has no slot that could tell.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shapes: BTreeMap<String, Shape>,
+    /// The last restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Restore>,
+}
+
+/// A restore of the cluster's state.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Restore {
+    pub operation: String,
+    /// The start of the names of the snapshot's objects, and their number.
+    pub prefix: String,
+    pub parts: u32,
+    /// Whether the first master has yet to start from the snapshot.
+    pub is_pending: bool,
 }
 
 /// The properties of a group's servers that decide which pods fit.
@@ -60,6 +74,9 @@ pub(super) struct Head {
 pub(super) struct Shape {
     pub flavor: Flavor,
     pub zone: Option<String>,
+    /// See [`Machine::definition`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub definition: Option<String>,
 }
 
 /// The progress of a CA rotation.
@@ -97,7 +114,7 @@ pub(super) enum Credential {
     Rotation(Follower),
 }
 
-/// The settings that are fixed when the cluster is created.
+/// The settings of the cluster as a whole. Those from `options` on follow its labels; the others are fixed when it is created.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Config {
     pub external_network: String,
@@ -117,6 +134,9 @@ pub(super) struct Config {
     pub addons: Plan,
     /// Whether an add-on calls the cloud, so that the masters get the trust.
     pub needs_trust: bool,
+    /// The digest of the labels and the image that they follow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
 }
 
 /// The result of a node's boot.
@@ -140,6 +160,11 @@ pub(super) struct Machine {
     pub policy: Option<String>,
     /// A master's Kubernetes version; empty for the image's.
     pub kube_tag: String,
+    /// The [digest of its settings](super::definition), and its Node's labels and taints. Absent in nodes from cluster version 13.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub definition: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub registration: Option<[String; 2]>,
 }
 
 /// One intended node. A worker's slot is replaced by another; a master keeps its slot and gets a new server.
@@ -170,9 +195,8 @@ impl Slot {
         self.machine.node.tier == Tier::Masters
     }
 
-    /// The host name. Names sort numerically up to a million.
     pub(super) fn name(&self) -> String {
-        format!("{}-{:06}", self.id.group, self.id.index)
+        super::slots::name(&self.id.group, self.id.index)
     }
 
     pub(super) fn has_failed(&self) -> bool {
@@ -219,6 +243,8 @@ pub(super) struct State {
     /// By [`Slot::claim`].
     pub followers: BTreeMap<String, Follower>,
     pub ledger: Ledger,
+    /// The digest of the secret with which the masters of a private cluster open tunnels.
+    pub tunnel: Option<String>,
 }
 
 /// Returns the name of a node's row; with an empty index, the prefix of its group's rows.
@@ -243,6 +269,7 @@ impl State {
             match kind {
                 HEAD => state.head = decode(row)?,
                 CONFIG => state.config = Some(decode(row)?),
+                TUNNEL => state.tunnel = Some(String::from_utf8_lossy(&row.value).into_owned()),
                 SLOT => state.slots.extend([decode(row).map(|slot: Slot| (slot.id.clone(), slot))?]),
                 TOKEN_PREFIX => match decode(row)? {
                     Credential::Boot(token) => state.tokens.extend([(rest.to_owned(), token)]),
@@ -266,7 +293,9 @@ impl State {
         let followers = self.followers.iter().map(|(digest, follower)| (format!("{TOKEN_PREFIX}{digest}"), encode(follower)));
         let entries = self.ledger.entries().map(|entry| (format!("{ENTRY}{}", entry.serial), encode(entry)));
         let failures = self.ledger.failures().iter().map(|failure| (format!("{FAILURE}{}", failure.0), encode(&failure)));
-        let rows = [head].into_iter().chain(config).chain(slots).chain(tokens).chain(followers).chain(entries).chain(failures);
+        let tunnel = self.tunnel.iter().map(|digest| (TUNNEL.to_owned(), Ok(digest.clone().into_bytes())));
+        let rows =
+            [head].into_iter().chain(config).chain(tunnel).chain(slots).chain(tokens).chain(followers).chain(entries).chain(failures);
         rows.map(|(name, value)| Ok((name, value?))).collect()
     }
 
@@ -295,6 +324,7 @@ impl State {
                 slot.predecessors.clear();
                 slot.claim.clone_from(&token.claim);
                 head.initialized |= slot.is_master();
+                head.restore.iter_mut().for_each(|restore| restore.is_pending &= !slot.is_master());
             }
             slot.boot != Boot::Up
         });
@@ -303,6 +333,16 @@ impl State {
 
     pub(super) fn masters(&self) -> impl Iterator<Item = &Slot> {
         self.slots.values().filter(|slot| slot.is_master())
+    }
+
+    /// Returns the restore that waits for the first master.
+    pub(super) fn restoring(&self) -> Option<&Restore> {
+        self.head.restore.as_ref().filter(|restore| restore.is_pending)
+    }
+
+    /// Whether no etcd runs that a master could join.
+    pub(super) fn lacks_etcd(&self) -> bool {
+        !self.head.initialized || self.restoring().is_some()
     }
 
     /// Whether the cluster's address and state depend on this node's port and volume.

@@ -3,19 +3,22 @@
 use std::time::Duration;
 
 use infrastructure::{Kind, spec::NodeId};
-use model::{cluster::master::MIN_MASTERS, nodegroup::NodeGroup, template::TemplateSpec};
+use model::{nodegroup::NodeGroup, snapshot::Snapshot, template::TemplateSpec};
 use openstack::{Session, nova};
 use secrets::Secret;
 
 use super::{
     MAX_NODES, Settings,
+    api::Api,
     caches::Caches,
-    capabilities,
+    capabilities, definition,
     owner::Owner,
     progress::Verdict,
-    resolve::{self, failed},
-    scaling, script, slots, spec,
-    state::{Boot, MASTERS, Machine, Shape, Slot, State},
+    resolve, scaling, script, slots,
+    snapshot::KnownNodes,
+    spec,
+    state::{Boot, MASTERS, Machine, Restore, Shape, Slot, State},
+    store,
 };
 use crate::{
     cloud::{kubeadm, services},
@@ -41,6 +44,9 @@ pub(super) enum Edit<'a> {
     Replace(&'a [String]),
     Surge(&'a TemplateSpec, &'a [String]),
     Upgrade(&'a TemplateSpec, &'a [String]),
+    AddSuccessors(&'a [String]),
+    Retire(&'a [String]),
+    Restore(&'a Snapshot),
 }
 
 pub(super) struct Step<'a> {
@@ -74,10 +80,11 @@ impl<'a> Step<'a> {
     pub(super) async fn run(mut self, edit: Edit<'_>, caches: &Caches) -> Result<Progress<State>, Error> {
         if matches!(edit, Edit::Create) && self.state.config.is_none() {
             capabilities::check(self.desired, model::nodegroup::query::counts(&self.desired.groups).masters)?;
-            self.state.config = Some(resolve::config(self.session, self.settings, self.desired, self.state.head.public_key.take()).await?);
-            self.keys = Some(script::generate_keys()?);
+            let config = resolve::config(self.session, self.settings, self.desired, self.state.head.public_key.take()).await?;
+            let (keys, tunnel) = script::generate_keys(self.settings.tunnels && resolve::is_private(self.desired, &config))?;
+            (self.state.config, self.state.tunnel, self.keys) = (Some(config), tunnel, Some(keys));
         }
-        self.state.require_config()?;
+        resolve::refresh(self.settings, self.desired, super::require(self.state.config.as_mut())?).await?;
         self.edit(edit).await?;
         let (mut state, mut poll_after) = (self.owner.save(self.state, self.keys).await?, self.settings.cloud.poll);
         if state.head.settled_ms.is_none_or(|settled_ms| self.now_ms.saturating_sub(settled_ms) >= RECHECK_MS) {
@@ -135,26 +142,23 @@ impl<'a> Step<'a> {
                 Ok(())
             }
             Edit::Replace(nodes) => {
-                // An index still names a master after its restart.
-                let is_due = |state: &State, slot: &Slot| {
-                    slot.is_among(nodes) && (nodes.contains(&slot.external_id()) && slot.server.is_some() || state.has_failed_earlier(slot))
-                };
-                self.restart_masters(is_due, None).await?;
+                self.restart_masters(|state, slot| is_due(state, slot, nodes), None).await?;
                 self.state.remove_workers(|slot| slot.is_among(nodes));
                 self.grow().await
             }
             Edit::Surge(to, nodes) => {
                 let leaves = |slot: &Slot| slot.is_among(nodes) && slot.machine.image != to.image_id;
-                self.state.masters().filter(|slot| leaves(slot)).try_for_each(|slot| self.check_restart(slot, Some(to)))?;
-                for group in &desired.groups {
-                    let (leaving, staying): (Vec<_>, Vec<_>) =
-                        self.state.of_group(&slots::prefix(group)).map(leaves).partition(|leaves| *leaves);
-                    if !leaving.is_empty() && slots::prefix(group) != MASTERS {
-                        self.add(group, &to.image_id, slots::size(group).saturating_sub(staying.len())).await?;
-                    }
-                }
-                Ok(())
+                kubeadm::version(&to.labels)?;
+                self.state.masters().filter(|slot| leaves(slot)).try_for_each(|slot| self.state.check_restart(slot))?;
+                self.surge(leaves, Some(to)).await
             }
+            Edit::AddSuccessors(nodes) => self.surge(|slot| slot.is_among(nodes), None).await,
+            Edit::Retire(nodes) => {
+                self.state.remove_workers(|slot| slot.is_among(nodes));
+                self.remove_surplus_masters(nodes).await?;
+                self.restart_masters(|state, slot| is_due(state, slot, nodes), None).await
+            }
+            Edit::Restore(snapshot) => self.restore(snapshot).await,
             Edit::Upgrade(to, nodes) => {
                 let is_outdated = |slot: &Slot| slot.is_among(nodes) && slot.machine.image != to.image_id;
                 self.state.remove_workers(is_outdated);
@@ -162,6 +166,52 @@ impl<'a> Step<'a> {
                     .await
             }
         }
+    }
+
+    /// Adds the workers that keep each group at its size without those that leave, with the image of `to`, or else of their group.
+    async fn surge(&mut self, leaves: impl Fn(&Slot) -> bool, to: Option<&TemplateSpec>) -> Result<(), Error> {
+        let desired = self.desired;
+        for group in desired.groups.iter().filter(|group| slots::prefix(group) != MASTERS) {
+            let (leaving, staying): (Vec<_>, Vec<_>) = self.state.of_group(&slots::prefix(group)).map(&leaves).partition(|leaves| *leaves);
+            if !leaving.is_empty() {
+                let image = to.map_or(resolve::image_of(desired, group), |to| &to.image_id);
+                self.add(group, image, slots::size(group).saturating_sub(staying.len())).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn surplus_masters(&self) -> usize {
+        self.state.masters().count().saturating_sub(model::nodegroup::query::counts(&self.desired.groups).masters as usize)
+    }
+
+    /// A master leaves etcd while its server still runs: the last two have a quorum only together.
+    async fn remove_surplus_masters(&mut self, nodes: &[String]) -> Result<(), Error> {
+        for slot in Vec::from_iter(self.state.masters().filter(|slot| slot.is_among(nodes)).take(self.surplus_masters()).cloned()) {
+            let stays = self.state.masters().find(|other| other.boot == Boot::Up && !other.is_among(nodes));
+            let stays = stays.ok_or_else(|| Error::Refused(format!("cannot remove {}: no other master has booted", slot.name())))?;
+            // Neutron may have given a predecessor's address to another master.
+            let is_taken = |address: &&String| self.state.masters().any(|other| other.addresses.fixed.as_ref() == Some(address));
+            let addresses =
+                Vec::from_iter(slot.predecessors.iter().filter(|address| !is_taken(address)).chain(&slot.addresses.fixed).cloned());
+            Api::new(self.settings, self.desired, &self.state).await?.remove_etcd_members(&stays.name(), &addresses).await?;
+            self.state.remove_master(&slot.id);
+        }
+        Ok(())
+    }
+
+    async fn restore(&mut self, snapshot: &Snapshot) -> Result<(), Error> {
+        let operation = self.state.head.operation.clone();
+        if self.state.head.restore.as_ref().is_some_and(|restore| restore.operation == operation) {
+            return Ok(());
+        }
+        let (known, parts) = (KnownNodes::in_snapshot(snapshot)?, snapshot.contents.as_ref().map_or(0, |contents| contents.parts));
+        self.state.head.restore = Some(Restore { operation, prefix: store::prefix(snapshot, snapshot.attempts), parts, is_pending: true });
+        let masters = Vec::from_iter(self.state.masters().map(|slot| slot.id.clone()));
+        masters.iter().rev().take(self.surplus_masters()).for_each(|id| self.state.remove_master(id));
+        self.state.remove_workers(|slot| known.lacks(slot));
+        self.restart_masters(|_, _| true, None).await?;
+        self.grow().await
     }
 
     /// Adds nodes to every group that is below its size.
@@ -178,8 +228,14 @@ impl<'a> Step<'a> {
         let (desired, mut known) = (self.desired, std::mem::take(&mut self.state.head.shapes));
         for group in desired.groups.iter().filter(|group| slots::prefix(group) != MASTERS && !group.leaves()) {
             let (prefix, image) = (slots::prefix(group), resolve::image_of(desired, group));
-            let shape_of = |machine: &Machine| Shape { flavor: machine.node.flavor.clone(), zone: machine.node.zone.clone() };
-            let shape = match known.remove(&prefix).or_else(|| self.state.of_group(&prefix).last().map(|slot| shape_of(&slot.machine))) {
+            let shape_of = |Machine { node, definition, .. }: &Machine| Shape {
+                flavor: node.flavor.clone(),
+                zone: node.zone.clone(),
+                definition: definition.clone(),
+            };
+            let (definition, newest) =
+                (Some(definition::of(desired, group)), self.state.of_group(&prefix).last().map(|slot| shape_of(&slot.machine)));
+            let shape = match known.remove(&prefix).into_iter().chain(newest).find(|shape| shape.definition == definition) {
                 Some(shape) => shape,
                 None => match resolve::machine(self.session, self.state.require_config()?, desired, group, image).await {
                     Ok(machine) => shape_of(&machine),
@@ -210,31 +266,21 @@ impl<'a> Step<'a> {
     async fn restart_masters(&mut self, selects: impl Fn(&State, &Slot) -> bool, to: Option<&TemplateSpec>) -> Result<(), Error> {
         let (desired, selected) = (self.desired, Vec::from_iter(self.state.masters().filter(|slot| selects(&self.state, slot)).cloned()));
         for slot in selected {
-            self.check_restart(&slot, to)?;
-            let group = desired.groups.iter().find(|group| group.name == slot.machine.group);
-            let own = group.map_or(desired.template.image_id.as_str(), |group| resolve::image_of(desired, group));
-            let image = to.map_or(own, |to| &to.image_id);
-            let kube_tag = kubeadm::version(to.map_or(&desired.spec.labels, |to| &to.labels))?;
-            let mut machine = Machine { image: image.to_owned(), kube_tag, ..slot.machine };
+            self.state.check_restart(&slot)?;
+            let group = super::require(desired.groups.iter().find(|group| group.name == slot.machine.group))?;
+            let image = to.map_or(resolve::image_of(desired, group), |to| &to.image_id);
             // The server is deleted only if Nova can build another.
-            machine.node.image = resolve::image_id(self.session, image).await?;
-            if nova::any_flavor(self.session, &machine.node.flavor.id).await.map_err(failed("the flavor"))?.is_none() {
-                return Err(Error::Refused(format!("cannot replace a master: its flavor {} no longer exists", machine.node.flavor.id)));
+            let mut machine = match resolve::machine(self.session, self.state.require_config()?, desired, group, image).await {
+                Err(Error::Refused(reason)) => return Err(Error::Refused(format!("cannot replace a master: {reason}"))),
+                machine => machine?,
+            };
+            machine.node.name.clone_from(&slot.machine.node.name);
+            if self.state.is_permanent(&slot) {
+                machine.node.data_volume.clone_from(&slot.machine.node.data_volume);
             }
             self.state.restart(&slot.id, machine, self.now_ms)?;
         }
         Ok(())
-    }
-
-    /// Fails if a new server for this master could not get the cluster's state.
-    fn check_restart(&self, slot: &Slot, to: Option<&TemplateSpec>) -> Result<(), Error> {
-        to.map(|to| kubeadm::version(&to.labels)).transpose()?;
-        let has_peers = self.state.masters().count() >= MIN_MASTERS as usize;
-        if !self.state.head.initialized || has_peers || slot.boot != Boot::Up || (self.state.is_permanent(slot) && slot.volume.is_some()) {
-            return Ok(());
-        }
-        let remedy = format!("that needs {MIN_MASTERS} masters, or one with a volume for etcd");
-        Err(Error::Refused(format!("cannot replace the server of {} without losing the cluster's state: {remedy}", slot.name())))
     }
 
     async fn fail_overdue_nodes(&mut self) {
@@ -262,4 +308,9 @@ impl<'a> Step<'a> {
         let line = log.lines().rfind(|line| line.contains("jeroboam: ")).or_else(|| log.lines().rfind(|line| !line.trim().is_empty()))?;
         Some(line.chars().filter(|character| !character.is_control()).take(300).collect())
     }
+}
+
+/// Whether a master that `nodes` names still needs its new server. An index still names it after its restart.
+fn is_due(state: &State, slot: &Slot, nodes: &[String]) -> bool {
+    slot.is_among(nodes) && (nodes.contains(&slot.external_id()) && slot.server.is_some() || state.has_failed_earlier(slot))
 }

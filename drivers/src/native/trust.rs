@@ -1,18 +1,9 @@
 //! Passes a cluster's Keystone trust to its masters: with the boot script, and after a rotation in a Secret that they watch.
 
-use std::time::Duration;
-
-use http::Method;
 use serde_json::json;
 
-use crate::{
-    desired::DesiredCluster,
-    error::Error,
-    kubernetes::{Client, client::Payload},
-    trust::Trust,
-};
-
-const SECRET: &str = "jeroboam-trust";
+use super::api::Api;
+use crate::{error::Error, trust::Trust};
 
 /// Returns the JSON that `entrust` in `boot/common.sh` reads.
 pub(super) fn encode(trust: &Trust) -> String {
@@ -23,11 +14,6 @@ pub(super) fn encode(trust: &Trust) -> String {
     fields.to_string()
 }
 
-/// Writes the Secret through the API at `address`.
-pub(super) async fn install(desired: &DesiredCluster, address: &str, trust: &Trust) -> Result<(), Error> {
-    let access = desired.authorities.access(desired.ledger.store()?.wall_ms(), Duration::from_secs(3600)).await?;
-    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET}, "stringData": {"trust": encode(trust)}});
-    let path = format!("/api/v1/namespaces/kube-system/secrets/{SECRET}?fieldManager=jeroboam&force=true");
-    Client::new(address, access)?.bytes(Method::PATCH, &path, &Payload::Apply(secret)).await?;
-    Ok(())
+pub(super) async fn install(api: &Api<'_>, trust: &Trust) -> Result<(), Error> {
+    api.write_secret("jeroboam-trust", "trust", &encode(trust)).await
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
+    catalog::CatalogEntry,
     cluster::Cluster,
     cluster_secrets::ClusterSecrets,
     container::Container,
@@ -19,6 +20,7 @@ use crate::{
     quota::Quota,
     record::{self, Index, Record, full_key, index_prefix, index_rows},
     sink::Sink,
+    snapshot::Snapshot,
     tables::{Fault, KeyRange, View, Visit, table},
     template::Template,
     workload::Workload,
@@ -26,6 +28,7 @@ use crate::{
 
 pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {
     let mut rows = BTreeMap::new();
+    check_table::<CatalogEntry>(view, &mut rows, violations)?;
     check_table::<Cluster>(view, &mut rows, violations)?;
     check_table::<Container>(view, &mut rows, violations)?;
     check_table::<Event>(view, &mut rows, violations)?;
@@ -43,6 +46,7 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
     check_table::<RemovedNodes>(view, &mut rows, violations)?;
     check_table::<ClusterSecrets>(view, &mut rows, violations)?;
     check_table::<Sink>(view, &mut rows, violations)?;
+    check_table::<Snapshot>(view, &mut rows, violations)?;
     check_table::<Template>(view, &mut rows, violations)?;
     check_table::<Workload>(view, &mut rows, violations)?;
     view.scan(KeyRange::prefix(&[table::INDEX]), &mut |row, value| {
@@ -115,7 +119,8 @@ fn check_table<R: Record>(
 }
 
 fn known_tables(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {
-    const TABLES: [u8; 21] = [
+    const TABLES: [u8; 23] = [
+        table::CATALOG,
         table::CLUSTER,
         table::CONTAINER,
         table::EVENT,
@@ -135,6 +140,7 @@ fn known_tables(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Re
         table::REMOVED_NODES,
         table::CLUSTER_SECRETS,
         table::SINK,
+        table::SNAPSHOT,
         table::TEMPLATE,
         table::WORKLOAD,
     ];

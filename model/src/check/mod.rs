@@ -6,6 +6,7 @@
 mod clusters;
 mod counters;
 mod indexes;
+mod maintenance;
 mod operations;
 mod secrets;
 
@@ -17,6 +18,7 @@ pub fn check(view: &(impl View + ?Sized)) -> Result<Vec<String>, Fault> {
     indexes::check(view, &mut violations)?;
     clusters::check(view, &mut violations)?;
     operations::check(view, &mut violations)?;
+    maintenance::check(view, &mut violations)?;
     counters::check(view, &mut violations)?;
     secrets::check(view, &mut violations)?;
     Ok(violations)

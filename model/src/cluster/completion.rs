@@ -2,7 +2,7 @@
 
 use crate::{
     Change,
-    cluster::{Cluster, Status, create::set_status, query, resize, rollback, upgrade},
+    cluster::{Cluster, Status, change, create::set_status, query, resize, rollback, upgrade},
     cluster_secrets, container,
     context::Context,
     event::EventDraft,
@@ -15,7 +15,7 @@ use crate::{
     },
     ownership,
     quota::{self, Resource, counter},
-    record,
+    record, snapshot,
     tables::Fault,
     version::Gate,
     workload,
@@ -84,6 +84,7 @@ fn set_final_status(context: &mut Context<'_>, previous: &Cluster, operation: &O
     if end.state == State::Succeeded {
         match operation.kind() {
             Kind::ClusterUpgrade => cluster = upgrade::commit(context, cluster, operation)?,
+            Kind::ClusterChange => change::commit(context, &mut cluster, operation)?,
             Kind::ClusterRotate => {
                 cluster.credentials = operation.credentials;
                 cluster_secrets::apply::activate_cas(context, cluster.id)?;
@@ -108,6 +109,7 @@ fn set_final_status(context: &mut Context<'_>, previous: &Cluster, operation: &O
     let target = groups.iter().find(|group| resize::is_target(operation.group, group));
     let is_target = |group: &NodeGroup| match operation.kind() {
         Kind::ClusterUpgrade => target.is_some_and(|target| upgrade::is_target(target, group)),
+        Kind::ClusterChange | Kind::ClusterRestore => group.status().in_progress(),
         _ if !operation.group_changes.is_empty() => operation.group_changes.iter().any(|change| change.group == group.id),
         kind if kind.rolls() => target.is_some_and(|target| target.id == group.id),
         _ => group.status().in_progress(),
@@ -145,6 +147,7 @@ fn remove(context: &mut Context<'_>, cluster: &Cluster, operation: &Operation, e
     }
     cluster_secrets::apply::remove(context, cluster.id)?;
     ledger::remove(context, cluster.id)?;
+    snapshot::apply::forget(context, cluster.id)?;
     node::removed::forget(context, cluster.id)?;
     // Write the event before the ownership row is deleted, so that it names the owner.
     context.event(EventDraft::cluster(cluster, "deleted").of(operation).epoch(epoch));

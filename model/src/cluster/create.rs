@@ -107,6 +107,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ClusterCreate) -> Comm
     let request = Request::new(command.operation, &cluster, Kind::ClusterCreate, timeout_ms(&cluster.wanted));
     operation::accept(context, Request { trustor, ..request })?;
     context.warn(&cluster, command.warning.as_deref());
+    crate::catalog::apply::warn_if_deprecated(context, &cluster, template.id)?;
     Ok(Done { number: cluster.serial, ..accepted(&cluster, command.operation) })
 }
 
@@ -136,6 +137,7 @@ fn validate(context: &Context<'_>, command: &ClusterCreate) -> Result<Template, 
     if template.spec.hidden && !context.actor.all_projects {
         return refuse(Class::Forbidden, "template-hidden", Message::TemplateHidden { template: template.id });
     }
+    crate::catalog::apply::ensure_not_expired(context, template.id)?;
     Ok(template)
 }
 

@@ -17,7 +17,7 @@ use crate::{
     id::OperationId,
     operation::{self, FORCE_TIMEOUT_MS, Kind, Operation, Request, end::supersede},
     outcome::Done,
-    record,
+    record, snapshot,
     tables::Fault,
     workload,
 };
@@ -55,6 +55,7 @@ pub(crate) fn delete_as(context: &mut Context<'_>, command: &ClusterDelete, retr
     let cluster = begin(context, &previous, Status::DeleteInProgress, command.operation);
     set_group_status(context, &cluster, Status::DeleteInProgress, None, |_| true)?;
     mark_containers_deleting(context, &cluster)?;
+    snapshot::apply::delete_all(context, cluster.id)?;
     for workload in workload::query::all_of(context.tables, cluster.id)? {
         workload::apply::mark_deleting(context, &workload);
     }

@@ -14,7 +14,9 @@ use crate::{
     tables::table,
 };
 
+pub(crate) mod access;
 pub mod brake;
+pub mod change;
 pub(crate) mod completion;
 pub(crate) mod create;
 pub(crate) mod credentials;
@@ -27,12 +29,14 @@ pub mod query;
 pub mod reset;
 pub(crate) mod resize;
 pub mod resolved;
+pub(crate) mod restore;
 mod rollback;
 pub(crate) mod rotate;
 pub mod skew;
 pub mod status;
 pub(crate) mod update;
-pub(crate) mod upgrade;
+pub mod upgrade;
+pub mod window;
 
 pub use status::Status;
 

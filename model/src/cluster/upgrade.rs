@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
+    catalog,
     cluster::{
         Cluster, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
@@ -45,6 +46,9 @@ pub(crate) fn upgrade(context: &mut Context<'_>, command: &ClusterUpgrade) -> Co
     }
     let group = group(context, &cluster, command.group)?;
     let template = validate(context, &cluster, &group, command.template)?;
+    if template.id != cluster.template_id {
+        catalog::apply::ensure_not_expired(context, template.id)?;
+    }
     let waiting = machines(context, &cluster, &group)?;
     // Nodes are compared with the target by their image's text, so a name and its ID would count as two images.
     let resolved_image = command.resolved_image.clone().filter(|_| group.resolved_image.is_some());
@@ -60,7 +64,11 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     let group = group(context, &cluster, old.group)?;
     let template = validate(context, &cluster, &group, old.template.unwrap_or(cluster.template_id))?;
     let roll = old.roll.clone().unwrap_or_default();
-    let waiting = if context.is_open(Gate::SurplusNodes) { remaining(context, &cluster, &group, &roll)? } else { roll.resume() };
+    let waiting = if context.is_open(Gate::SurplusNodes) {
+        remaining(context, &cluster, &roll, |other| is_target(&group, other))?
+    } else {
+        roll.resume()
+    };
     let target = Target { group: &group, template: template.id, resolved_image: old.resolved_image.clone() };
     start(context, &cluster, target, Rollout::new(roll.batch_max, waiting), (id, Some(old.id)))
 }
@@ -69,11 +77,16 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
 ///
 /// The failed attempt may have left unready nodes that it does not list: a master's new server, or a worker beyond the group's size. They
 /// count as unavailable, so no batch would ever start unless they are part of the rollout.
-fn remaining(context: &Context<'_>, cluster: &Cluster, target: &NodeGroup, roll: &Rollout) -> Result<Vec<Machine>, Fault> {
+pub(super) fn remaining(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    roll: &Rollout,
+    includes: impl Fn(&NodeGroup) -> bool,
+) -> Result<Vec<Machine>, Fault> {
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let unfinished = roll.resume().into_iter().map(|machine| master::successor(&machine, &nodes).unwrap_or(machine));
-    let surplus = groups.iter().filter(|group| is_target(target, group)).flat_map(|group| removal::failed_surplus(group, &nodes));
+    let surplus = groups.iter().filter(|group| includes(group)).flat_map(|group| removal::failed_surplus(group, &nodes));
     let mut listed = BTreeSet::new();
     Ok(unfinished.chain(surplus.filter_map(Machine::of)).filter(|machine| listed.insert(machine.external_id.clone())).collect())
 }
@@ -172,7 +185,7 @@ pub(super) fn commit(context: &mut Context<'_>, cluster: Cluster, operation: &Op
 
 /// Replaces the labels inherited from the old template with the new template's. With `sets_version`, the user's version of Kubernetes
 /// goes too: the nodes run the template's now, and a replaced master would refuse to boot with the earlier one.
-fn relabel(labels: &mut BTreeMap<String, String>, old: &TemplateSpec, new: &TemplateSpec, sets_version: bool) {
+pub fn relabel(labels: &mut BTreeMap<String, String>, old: &TemplateSpec, new: &TemplateSpec, sets_version: bool) {
     if sets_version {
         labels.remove(KUBE_TAG);
     }

@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use prost::Message;
 
 use crate::{
-    cluster::{ClusterSpec, resolved::ResolvedIds},
+    cluster::{ClusterSpec, change::Target, resolved::ResolvedIds},
     cluster_secrets::Secrets,
-    id::{ClusterId, NodeGroupId, NodeId, OperationId, TemplateId},
+    id::{ClusterId, NodeGroupId, NodeId, OperationId, SnapshotId, TemplateId},
+    operation::Machine,
 };
 
 /// Create a cluster.
@@ -241,4 +242,61 @@ pub struct ClusterReset {
     /// The reason, recorded in the event and shown as the status reason.
     #[prost(string, tag = "3")]
     pub reason: String,
+}
+
+/// Change the flavors, labels, node groups or number of masters of a running cluster.
+#[derive(Clone, PartialEq, Message)]
+pub struct ClusterChange {
+    /// The cluster.
+    #[prost(message, required, tag = "1")]
+    pub id: ClusterId,
+    /// The revision from which `target` and `nodes` were derived.
+    #[prost(uint64, tag = "2")]
+    pub expected_revision: u64,
+    /// ID of the operation.
+    #[prost(message, required, tag = "3")]
+    pub operation: OperationId,
+    /// The new spec.
+    #[prost(message, required, boxed, tag = "4")]
+    pub target: Box<Target>,
+    /// The nodes to replace or to remove, in order.
+    #[prost(message, repeated, tag = "5")]
+    pub nodes: Vec<Machine>,
+    /// The most workers that are replaced at a time, at least 1.
+    #[prost(uint32, tag = "6")]
+    pub max_batch_size: u32,
+    /// Settings of the request that have no effect, for the cluster's events.
+    #[prost(string, optional, tag = "7")]
+    pub warning: Option<String>,
+}
+
+/// Give a cluster new masters that start from a snapshot.
+#[derive(Clone, PartialEq, Message)]
+pub struct ClusterRestore {
+    /// The cluster.
+    #[prost(message, required, tag = "1")]
+    pub id: ClusterId,
+    /// The required revision, or 0 for any.
+    #[prost(uint64, tag = "2")]
+    pub expected_revision: u64,
+    /// ID of the operation.
+    #[prost(message, required, tag = "3")]
+    pub operation: OperationId,
+    /// The snapshot.
+    #[prost(message, required, tag = "4")]
+    pub snapshot: SnapshotId,
+}
+
+/// Record a short-lived credential before it is handed out.
+#[derive(Clone, PartialEq, Message)]
+pub struct ClusterAccess {
+    /// The cluster.
+    #[prost(message, required, tag = "1")]
+    pub id: ClusterId,
+    /// The credential's role.
+    #[prost(string, tag = "2")]
+    pub role: String,
+    /// Its lifetime in seconds.
+    #[prost(uint32, tag = "3")]
+    pub lifetime_s: u32,
 }

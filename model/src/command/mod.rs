@@ -6,6 +6,7 @@
 
 use prost::Message;
 
+mod catalog;
 mod cluster;
 mod cluster_secrets;
 mod container;
@@ -21,14 +22,16 @@ mod operation;
 mod ownership;
 mod quota;
 mod sink;
+mod snapshot;
 mod step;
 mod template;
 pub(crate) mod texts;
 mod workload;
 
+pub use catalog::{CatalogSet, FleetAdvance, FleetSet, WaveMember};
 pub use cluster::{
-    ClusterCreate, ClusterCredentials, ClusterDelete, ClusterHeal, ClusterReset, ClusterResize, ClusterRotate, ClusterUpdate,
-    ClusterUpgrade, ClustersDelete, HealthReport,
+    ClusterAccess, ClusterChange, ClusterCreate, ClusterCredentials, ClusterDelete, ClusterHeal, ClusterReset, ClusterResize,
+    ClusterRestore, ClusterRotate, ClusterUpdate, ClusterUpgrade, ClustersDelete, HealthReport,
 };
 pub use cluster_secrets::{CaExpiryWarning, Reencrypted, Rewrapped, SecretsReseal, SecretsRotate};
 pub use container::{ContainerAct, ContainerCreate, ContainerUpdate};
@@ -44,6 +47,7 @@ pub use operation::{Expire, OperationCancel, OperationEnd, OperationPause, Opera
 pub use ownership::{Assign, Assignment, Balance, Pin, Release};
 pub use quota::{QuotaDelete, QuotaImport, QuotaSet};
 pub use sink::{SinkAdvance, SinkClose, SinkOpen};
+pub use snapshot::{SnapshotCreate, SnapshotDelete, SnapshotProgress, SnapshotReport};
 pub use step::{DelegatedTrust, StepBegin, StepEnd};
 pub use template::{TemplateCreate, TemplateDelete, TemplateImport, TemplateUpdate};
 pub use workload::{WorkloadCreate, WorkloadDelete, WorkloadExecute, WorkloadUpdate};
@@ -69,7 +73,7 @@ pub struct Proposal {
     /// The command.
     #[prost(
         oneof = "Command",
-        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220"
+        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238"
     )]
     pub command: Option<Command>,
 }
@@ -303,4 +307,31 @@ pub enum Command {
     /// Change a cluster's ledger.
     #[prost(message, tag = "220")]
     LedgerWrite(LedgerWrite),
+    /// Change a running cluster.
+    #[prost(message, tag = "230")]
+    ClusterChange(ClusterChange),
+    /// Replace a cluster's state with a snapshot.
+    #[prost(message, tag = "231")]
+    ClusterRestore(ClusterRestore),
+    /// Record that a user has got a short-lived credential.
+    #[prost(message, tag = "232")]
+    ClusterAccess(ClusterAccess),
+    /// Request a snapshot of a cluster's etcd.
+    #[prost(message, tag = "233")]
+    SnapshotCreate(SnapshotCreate),
+    /// Request the deletion of a snapshot.
+    #[prost(message, tag = "234")]
+    SnapshotDelete(SnapshotDelete),
+    /// Record an owner's work on a snapshot.
+    #[prost(message, tag = "235")]
+    SnapshotReport(SnapshotReport),
+    /// Set a template's entry in the version catalog.
+    #[prost(message, tag = "236")]
+    CatalogSet(CatalogSet),
+    /// Start, resume or stop a fleet upgrade.
+    #[prost(message, tag = "237")]
+    FleetSet(FleetSet),
+    /// Count a fleet upgrade's results, and start its next wave.
+    #[prost(message, tag = "238")]
+    FleetAdvance(FleetAdvance),
 }

@@ -2,11 +2,11 @@
 
 use crate::{
     Change,
-    cluster::Cluster,
+    cluster::{Cluster, change::Target},
     cluster_secrets::Trustor,
     context::{Abort, Context, refuse},
     event::EventDraft,
-    id::{ContainerId, NodeGroupId, OperationId, TemplateId, WorkloadId},
+    id::{ContainerId, NodeGroupId, OperationId, SnapshotId, TemplateId, WorkloadId},
     message::Message,
     nodegroup::change::GroupChange,
     operation::{Failure, Kind, Operation, Rollout, State, history, query},
@@ -55,6 +55,8 @@ pub(crate) struct Request<'a> {
     pub(crate) group_changes: Vec<GroupChange>,
     pub(crate) queued: bool,
     pub(crate) earlier_failure: Option<String>,
+    pub(crate) target: Option<Box<Target>>,
+    pub(crate) snapshot: Option<SnapshotId>,
 }
 
 impl<'a> Request<'a> {
@@ -85,6 +87,8 @@ impl<'a> Request<'a> {
             group_changes: Vec::new(),
             queued: false,
             earlier_failure: None,
+            target: None,
+            snapshot: None,
         }
     }
 }
@@ -148,6 +152,8 @@ pub(crate) fn accept(context: &mut Context<'_>, request: Request<'_>) -> Result<
         group_changes: request.group_changes,
         queued: request.queued,
         earlier_failure: request.earlier_failure,
+        target: request.target,
+        snapshot: request.snapshot,
         accepted_wall_ms: context.shown_ms(),
         ended_wall_ms: None,
     };

@@ -11,8 +11,9 @@
 use prost::Message;
 
 use crate::{
+    cluster::change::Target,
     cluster_secrets::Trustor,
-    id::{ClusterId, ContainerId, NodeGroupId, OperationId, TemplateId, WorkloadId},
+    id::{ClusterId, ContainerId, NodeGroupId, OperationId, SnapshotId, TemplateId, WorkloadId},
     nodegroup::change::GroupChange,
     record::{Index, Record},
     tables::table,
@@ -164,6 +165,12 @@ pub struct Operation {
     /// The ID behind the image of an upgrade's template.
     #[prost(string, optional, tag = "210")]
     pub resolved_image: Option<String>,
+    /// For a change: the spec that the cluster gets if it succeeds.
+    #[prost(message, optional, boxed, tag = "230")]
+    pub target: Option<Box<Target>>,
+    /// For a restore: the snapshot.
+    #[prost(message, optional, tag = "231")]
+    pub snapshot: Option<SnapshotId>,
 }
 
 /// The object of an operation. Operations on the same object run in sequence.
@@ -250,6 +257,10 @@ pub enum Kind {
     ClusterRotate = 13,
     /// Replaces a node that has failed.
     ClusterHeal = 14,
+    /// Gives a cluster another spec, and replaces the nodes that differ from it.
+    ClusterChange = 15,
+    /// Replaces all masters with ones that start from a snapshot.
+    ClusterRestore = 16,
     /// Creates a node group.
     NodeGroupCreate = 80,
     /// Updates a node group.
@@ -287,6 +298,8 @@ impl Kind {
             Self::ClusterUpgrade => "cluster.upgrade",
             Self::ClusterRotate => "cluster.rotate",
             Self::ClusterHeal => "cluster.heal",
+            Self::ClusterChange => "cluster.change",
+            Self::ClusterRestore => "cluster.restore",
             Self::NodeGroupCreate => "nodegroup.create",
             Self::NodeGroupUpdate => "nodegroup.update",
             Self::NodeGroupDelete => "nodegroup.delete",
@@ -319,7 +332,7 @@ impl Kind {
     }
     /// Returns whether this kind may process nodes in batches.
     pub fn rolls(self) -> bool {
-        self.leads() || matches!(self, Self::ClusterUpgrade | Self::ClusterHeal)
+        self.leads() || matches!(self, Self::ClusterUpgrade | Self::ClusterHeal | Self::ClusterChange | Self::ClusterRestore)
     }
     /// Returns whether this kind is a deletion, which cannot be undone and so cannot be cancelled.
     pub fn removes(self) -> bool {

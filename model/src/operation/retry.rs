@@ -38,6 +38,8 @@ pub(crate) fn retry(context: &mut Context<'_>, command: &OperationRetry) -> Comm
         Kind::ClusterCreate => cluster::create::retry(context, &old, command.retry, secrets),
         Kind::ClusterUpdate | Kind::ClusterResize => legacy::resize::again(context, &old, command.retry),
         Kind::ClusterUpgrade => cluster::upgrade::retry(context, &old, command.retry),
+        Kind::ClusterChange => cluster::change::retry(context, &old, command.retry),
+        Kind::ClusterRestore => cluster::restore::retry(context, &old, command.retry),
         Kind::ClusterRotate => cluster::rotate::retry(context, &old, command.retry),
         Kind::ClusterCredentials => cluster::credentials::retry(context, &old, command.retry, secrets),
         Kind::NodeGroupCreate | Kind::NodeGroupUpdate | Kind::NodeGroupDelete => legacy::nodegroup::again(context, &old, command.retry),

@@ -30,6 +30,9 @@ pub struct JoinRequest {
     /// The cause of a failed boot.
     #[prost(string, tag = "7")]
     pub reason: String,
+    /// Asks for this part of the snapshot that the node restores.
+    #[prost(uint32, optional, tag = "8")]
+    pub part: Option<u32>,
 }
 
 /// The result of a [`JoinRequest`].
@@ -44,6 +47,8 @@ pub enum JoinOutcome {
     Script = 2,
     /// The node cannot boot; the text is the reason.
     Unfit = 3,
+    /// The data is a part of a snapshot.
+    Part = 4,
 }
 
 /// The response to a [`JoinRequest`]. `Debug` omits the text, because a script holds keys.
@@ -56,11 +61,14 @@ pub struct JoinResponse {
     /// See [`JoinOutcome`].
     #[prost(string, tag = "2")]
     pub text: String,
+    /// See [`JoinOutcome::Part`].
+    #[prost(bytes = "vec", tag = "3")]
+    pub data: Vec<u8>,
 }
 
 impl From<JoinOutcome> for JoinResponse {
     fn from(outcome: JoinOutcome) -> Self {
-        Self { outcome: outcome.into(), text: String::new() }
+        Self { outcome: outcome.into(), ..Self::default() }
     }
 }
 

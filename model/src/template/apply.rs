@@ -93,6 +93,7 @@ pub(crate) fn delete(context: &mut Context<'_>, command: &TemplateDelete) -> Com
     if query::referenced(context.tables, command.id)? {
         return refuse(Class::Invalid, "template-referenced", format!("clusters use template {}; delete them first", command.id));
     }
+    crate::catalog::apply::remove(context, template.id)?;
     record::delete(context.tables, &template);
     counter::release(context.tables, Resource::ClusterTemplate, &template.project_id)?;
     context.changes.push(Change::Template(template.id));

@@ -16,6 +16,7 @@ mod group_stacks;
 mod idempotency;
 mod ledger;
 mod lists;
+mod maintenance;
 mod masters;
 mod member;
 mod message;

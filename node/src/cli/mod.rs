@@ -10,6 +10,7 @@
 mod backup;
 mod completion;
 mod configuration;
+mod credential;
 mod debug;
 mod doctor;
 mod events;
@@ -113,6 +114,7 @@ enum Command {
     Recover(recover::Recover),
     /// Import templates, quotas or the configuration from Magnum
     Import(Group<import::Import>),
+    Credential(credential::Credential),
     /// Print a completion script for a shell
     Completion(completion::Completion),
     /// Write man pages into a directory
@@ -132,6 +134,7 @@ impl Command {
             Self::Secrets(secrets) => !matches!(secrets.command, secrets::Secrets::Store { .. }),
             Self::Import(import) => import.command.needs_running_member(),
             Self::Status(_)
+            | Self::Credential(_)
             | Self::Debug(_)
             | Self::Events(_)
             | Self::Member(_)
@@ -189,6 +192,7 @@ fn run(cli: &Cli) -> Result<u8, Error> {
         Command::Policy(Group { command, output }) => command.run(common, *output),
         Command::Upgrade(Group { command, output }) => command.run(common, *output),
         Command::Snapshot(snapshot) => snapshot.run(common),
+        Command::Credential(credential) => credential.run(common),
         Command::Import(Group { command, output }) => return command.run(common, *output),
         Command::Backup(backup) => backup.run(common),
         Command::Recover(recover) => recover.run(common),

@@ -146,6 +146,8 @@ pub struct Api {
     pub drivers: api::Drivers,
     /// The lifetime of the client certificates that users get.
     pub certificate_lifetime: Duration,
+    /// The longest lifetime of a short-lived credential.
+    pub credential_lifetime: Duration,
     /// The network drivers that templates may name, by COE.
     pub network_drivers: std::collections::BTreeMap<String, Vec<String>>,
     /// Whether the list of services shows all members as one.

@@ -103,6 +103,7 @@ async fn native_cloud(config: &Config) -> CheckResult {
         findings.extend(services::check(&session, &[service], Requirement::Optional { without }).await.0);
     }
     findings.extend([native::projects(&session, &granted.token.user.name).await, native::join_route(settings).await]);
+    findings.extend(native::snapshot_store(settings).await);
     (findings, clocks)
 }
 

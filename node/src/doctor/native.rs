@@ -1,4 +1,5 @@
-//! Checks that the `[drivers.openstack]` user can act in tenants' projects, and that the join route responds with a trusted certificate.
+//! Checks that the `[drivers.openstack]` user can act in tenants' projects, that the join route responds with a trusted certificate, and
+//! that snapshots can be stored.
 
 use bytes::Bytes;
 use drivers::native::{NAME, Settings};
@@ -43,4 +44,13 @@ pub(super) async fn join_route(settings: &Settings) -> Finding {
         Ok(response) => Finding::fail(NAME, format!("{url} returned {}, which is not the response of a member", response.status), cure),
         Err(reason) => Finding::note(NAME, reason, cure),
     }
+}
+
+/// Stores, reads and deletes a small object, if there is a store for snapshots.
+pub(super) async fn snapshot_store(settings: &Settings) -> Option<Finding> {
+    let cure = "check drivers.openstack.snapshot_store; a bucket needs the rights to list, read, write and delete objects";
+    Some(match settings.snapshots.as_ref()?.check(settings.cloud.authorities.as_deref()).await {
+        Ok(()) => Finding::good(NAME, "the store for snapshots accepts objects"),
+        Err(error) => Finding::fail(NAME, error, cure),
+    })
 }

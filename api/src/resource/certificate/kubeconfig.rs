@@ -1,7 +1,7 @@
 //! `GET /v1/clusters/{cluster}/kubeconfig`: a ready-to-use kubeconfig. Not part of Magnum's API.
 //!
 //! The file is JSON, which kubectl accepts. Each request gets a new key and certificate, which are not stored. Only a CA rotation revokes
-//! them before they expire.
+//! them before they expire. With `?role=`, the file has no secret, and kubectl runs `jeroboam credential` instead.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::header;
@@ -9,7 +9,10 @@ use schemars::JsonSchema;
 use secrets::Secret;
 use serde::Serialize;
 
-use super::operations::{self, Access};
+use super::{
+    login::{API_VERSION, ROLES, Role},
+    operations::{self, Access},
+};
 use crate::{
     error::Error,
     rest::{call::Call, reply::Reply},
@@ -76,6 +79,9 @@ struct User<'a> {
     #[serde(rename = "client-key-data", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     key: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "serde_json::Value")]
+    exec: Option<serde_json::Value>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -87,23 +93,27 @@ struct Context<'a> {
 
 /// `GET /v1/clusters/{cluster}/kubeconfig`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Config<'static>>, Error> {
-    let access = operations::access(call).await?;
-    let key = access.certified.as_ref().map(|(_, issued)| Secret::from(STANDARD.encode(issued.key.pem())));
-    Ok(Reply::json(&config(&access, key.as_ref()))?.with(header::CACHE_CONTROL, "no-store"))
+    let find = |name| ROLES.into_iter().find(|role| role.name == name).ok_or_else(|| Error::invalid("role must be viewer or admin"));
+    let role = call.query.get("role").map(find).transpose()?;
+    let access = operations::access(call, role).await?;
+    let key = access.issued.as_ref().map(|issued| Secret::from(STANDARD.encode(issued.key.pem())));
+    Ok(Reply::json(&config(&access, key.as_ref(), role))?.with(header::CACHE_CONTROL, "no-store"))
 }
 
 /// `key` is the client's key in base64.
-fn config<'a>(access: &'a Access, key: Option<&'a Secret>) -> Config<'a> {
-    let name = access.cluster.wanted.name.as_str();
-    let certified = access.certified.as_ref();
-    let authority = certified.map(|(authority, _)| STANDARD.encode(authority));
-    let certificate = certified.map(|(_, issued)| STANDARD.encode(&issued.certificate_pem));
+fn config<'a>(access: &'a Access, key: Option<&'a Secret>, role: Option<Role>) -> Config<'a> {
+    let (name, user) = (access.cluster.wanted.name.as_str(), role.map_or(USER, |role| role.name));
+    let authority = access.authority.as_ref().map(|authority| STANDARD.encode(authority));
+    let certificate = access.issued.as_ref().map(|issued| STANDARD.encode(&issued.certificate_pem));
+    let arguments = ["credential", &access.cluster.id.to_string(), "--role", user].map(str::to_owned);
+    let exec =
+        role.map(|_| serde_json::json!({"apiVersion": API_VERSION, "command": "jeroboam", "args": arguments, "interactiveMode": "Never"}));
     Config {
         api_version: "v1",
         kind: "Config",
         clusters: [NamedCluster { name, cluster: Cluster { server: &access.api_address, authority } }],
-        users: [NamedUser { name: USER, user: User { certificate, key: key.and_then(Secret::text) } }],
-        contexts: [NamedContext { name, context: Context { cluster: name, user: USER } }],
+        users: [NamedUser { name: user, user: User { certificate, key: key.and_then(Secret::text), exec } }],
+        contexts: [NamedContext { name, context: Context { cluster: name, user } }],
         current_context: name,
         preferences: Nothing {},
     }

@@ -7,4 +7,5 @@
 pub(crate) mod classic;
 pub(crate) mod current;
 pub(crate) mod kubeconfig;
+pub(crate) mod login;
 mod operations;

@@ -10,6 +10,7 @@ use model::{
     template,
 };
 
+use super::login::Role;
 use crate::{
     encrypt,
     error::Error,
@@ -37,18 +38,20 @@ pub(super) struct ClusterCertificate {
 pub(super) struct Access {
     pub(super) cluster: Cluster,
     pub(super) api_address: String,
-    /// The CA certificate and the client credentials; `None` for a cluster without TLS.
-    pub(super) certified: Option<(String, Issued)>,
+    /// The CA certificate; `None` for a cluster without TLS.
+    pub(super) authority: Option<String>,
+    /// The administrator's credentials, unless the kubeconfig is for a role.
+    pub(super) issued: Option<Issued>,
 }
 
 /// Finds a cluster in the caller's project and checks `rule` on it.
-fn allowed(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) -> Result<Cluster, Error> {
+pub(super) fn allowed(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) -> Result<Cluster, Error> {
     let cluster = require_one(query::find(view, ident(name), call.own_scope())?, "cluster", name)?;
     operations::allow(call, rule, &cluster)?;
     Ok(cluster)
 }
 
-fn secrets_of(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<ClusterSecrets, Error> {
+pub(super) fn secrets_of(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<ClusterSecrets, Error> {
     cluster_secrets::query::of(view, cluster.id)?.ok_or_else(encrypt::no_ca_error)
 }
 
@@ -85,7 +88,7 @@ fn log_signing(call: &Call<'_>, cluster: &Cluster) {
 }
 
 /// Maps a CA's failure to sign a valid request.
-fn signing_error(error: &certificates::Error) -> Error {
+pub(super) fn signing_error(error: &certificates::Error) -> Error {
     match error {
         certificates::Error::CaNotValid { .. } => Error::class(Class::Conflict, format!("{error}; rotate the cluster's certificates")),
         _ => Error::internal(error),
@@ -111,11 +114,12 @@ pub(super) async fn rotate(call: &Call<'_>) -> Result<WriteResult, Error> {
     }
 }
 
-/// Issues administrator credentials for a cluster.
-pub(super) async fn access(call: &Call<'_>) -> Result<Access, Error> {
-    call.allow_any("certificate:create")?;
+/// Issues administrator credentials for a cluster, unless the caller will log in with `role`.
+pub(super) async fn access(call: &Call<'_>, role: Option<Role>) -> Result<Access, Error> {
+    let rule = role.map_or("certificate:create", |role| role.rule);
+    call.allow_any(rule)?;
     let reading = call.read().await?;
-    let cluster = allowed(call, &*reading.view, call.param(0), "certificate:create")?;
+    let cluster = allowed(call, &*reading.view, call.param(0), rule)?;
     if cluster.coe != "kubernetes" {
         return Err(Error::invalid(format!("cannot issue a kubeconfig: the cluster's COE is {}, not kubernetes", cluster.coe)));
     }
@@ -125,14 +129,19 @@ pub(super) async fn access(call: &Call<'_>) -> Result<Access, Error> {
     };
     let template = template::query::by_id(&*reading.view, cluster.template_id)?;
     if template.is_some_and(|template| template.spec.tls_disabled) {
-        return Ok(Access { cluster, api_address, certified: None });
+        return Ok(Access { cluster, api_address, authority: None, issued: None });
     }
     let cluster_secrets = secrets_of(&*reading.view, &cluster)?;
     drop(reading);
+    if role.is_some() {
+        driver::require_maintenance(call, &cluster.driver, "issue short-lived credentials")?;
+        let authority = cluster_secrets.authority(Purpose::Cluster).ok_or_else(encrypt::no_ca_error)?.certificate.clone();
+        return Ok(Access { cluster, api_address, authority: Some(authority), issued: None });
+    }
     let authority = encrypt::authority(call, &cluster_secrets, Purpose::Cluster).await?;
     let issued = issue_client(call, &authority)?;
     log_signing(call, &cluster);
-    Ok(Access { cluster, api_address, certified: Some((authority.certificate_pem().to_owned(), issued)) })
+    Ok(Access { cluster, api_address, authority: Some(authority.certificate_pem().to_owned()), issued: Some(issued) })
 }
 
 fn issue_client(call: &Call<'_>, authority: &CertificateAuthority) -> Result<Issued, Error> {

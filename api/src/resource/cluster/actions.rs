@@ -1,14 +1,14 @@
 //! Resize and upgrade: `POST /v1/clusters/{cluster}/actions/…`.
 //!
 //! In addition to Magnum's fields, a resize accepts `max_batch_size`: the most departing nodes that may be out of service at once. A resize
-//! of the masters to their current number replaces the one master that it names.
+//! of the masters to their current number replaces the one master that it names, and one to another number is a change.
 
 use std::collections::BTreeSet;
 
 use model::{
     Class, Command, Found, Ident, Scope,
-    cluster::{self, Cluster, resolved},
-    command::{ClusterResize, ClusterUpgrade},
+    cluster::{self, Cluster, Status, change::Target, resolved},
+    command::{ClusterResize, ClusterRestore, ClusterUpgrade},
     driver::Subject,
     id::{NodeGroupId, OperationId},
     nodegroup::{self, NodeGroup, ROLE_MASTER},
@@ -18,13 +18,17 @@ use model::{
 use super::{
     admission, common,
     current::ClusterResponse,
-    operations::{self, ClusterDetails},
+    driver,
+    operations::{self, ClusterDetails, Request},
     versions::{self, ImageVersions},
 };
 use crate::{
     error::Error,
     lookup,
-    resource::accepted::{Accepted, AcceptedResponse},
+    resource::{
+        accepted::{Accepted, AcceptedResponse},
+        snapshot,
+    },
     rest::{
         call::{Call, ident, require_one},
         decode::{
@@ -55,10 +59,13 @@ pub(crate) fn accepted(changed: &operations::WriteResult) -> Result<Accepted, Er
 
 /// Like [`accepted`], but returns the preview for a dry run.
 pub(super) async fn answer(call: &Call<'_>, changed: &operations::WriteResult) -> Result<AcceptedOrPlanned, Error> {
-    match &changed.previewed {
-        None => accepted(changed).map(Either::Left),
-        Some(planned) => dry_run::answer(call, ClusterResponse::new(call, &changed.details), planned.as_ref()).await.map(Either::Right),
-    }
+    if changed.previewed.is_some() { planned(call, changed).await.map(Either::Right) } else { accepted(changed).map(Either::Left) }
+}
+
+/// Builds the response to a dry run.
+pub(crate) async fn planned(call: &Call<'_>, changed: &operations::WriteResult) -> Result<Reply<Planned<'static>>, Error> {
+    let preview = changed.previewed.as_ref().ok_or_else(|| Error::internal("a write was taken for a dry run"))?;
+    dry_run::answer(call, ClusterResponse::new(call, &changed.details), preview).await
 }
 
 /// Reads a list of node names.
@@ -133,6 +140,16 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
         let group = group(details, named.as_deref())?;
         let size = details.groups.iter().find(|other| Some(other.id) == group).map_or_else(|| details.workers(), |other| other.node_count);
         admission::growth(call, view, &details.cluster, (size, node_count))?;
+        let is_masters = details.groups.iter().any(|other| Some(other.id) == group && other.role == ROLE_MASTER);
+        let undoes = remove.is_empty() && details.cluster.status() == Status::UpdateFailed;
+        if is_masters && (size != node_count || undoes) && driver::maintains_clusters(call, &details.cluster.driver) {
+            if !remove.is_empty() || max_batch_size > 1 {
+                return Err(Error::invalid(
+                    "masters are added and removed one at a time, the newest first; omit nodes_to_remove and max_batch_size",
+                ));
+            }
+            return Ok(Request::Change(Box::new(Target { master_count: node_count, ..Target::of(&details.cluster, &details.groups) })));
+        }
         let same_masters = |other: &NodeGroup| Some(other.id) == group && other.role == ROLE_MASTER && other.node_count == node_count;
         if !remove.is_empty() && details.groups.iter().any(same_masters) {
             let template = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
@@ -146,7 +163,34 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
             remove: remove.clone(),
             max_batch_size,
             operation: OperationId::new(call.uuid()),
-        }))
+        })
+        .into())
+    });
+    answer(call, &changed.await?).await
+}
+
+fn read_restore(fields: &mut Fields) -> String {
+    fields.required("snapshot")
+}
+
+/// Declares the request body for the OpenAPI document.
+pub(crate) fn declare_restore(fields: &mut Fields) {
+    read_restore(fields);
+}
+
+/// `POST /v1/clusters/{cluster}/actions/restore`
+pub(crate) async fn restore(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> {
+    call.allow_any("cluster:restore")?;
+    let mut fields = call.fields()?;
+    let name = read_restore(&mut fields);
+    fields.finish()?;
+    let changed = operations::act(call, call.own_scope(), |view, ClusterDetails { cluster, .. }, expected_revision| {
+        operations::allow(call, "cluster:restore", cluster)?;
+        driver::require_maintenance(call, &cluster.driver, "restore a snapshot")?;
+        let snapshot = snapshot::find(view, cluster, &name)?;
+        snapshot::require_store(call).and_then(|()| versions::restore(cluster, &snapshot))?;
+        let operation = OperationId::new(call.uuid());
+        Ok(Command::ClusterRestore(ClusterRestore { id: cluster.id, expected_revision, operation, snapshot: snapshot.id }))
     });
     answer(call, &changed.await?).await
 }

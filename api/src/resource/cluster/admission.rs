@@ -11,6 +11,7 @@ use model::{
     driver::{Setting, Subject},
     network::{Cidr, ClusterRanges},
     nodegroup::{self, NodeGroup},
+    snapshot,
     template::{self, TemplateSpec},
     version::Gate,
 };
@@ -37,6 +38,7 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
         return Err(Error::invalid(format!("node_count is {workers}, but the label min_node_count requires at least {min}")));
     }
     driver::check(call, driver, |driver| driver.check_create(subject, masters))?;
+    snapshot_schedule(call, driver, &cluster.labels)?;
     if let Some(ranges) = ranges(call, driver, subject) {
         ranges.check_capacity(masters.saturating_add(workers)).map_err(Error::invalid)?;
         driver::check(call, driver, |driver| driver.own_subnet(subject).map_or(Ok(()), |subnet| ranges.check_subnet(subnet)))?;
@@ -45,6 +47,29 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
     ignored.extend(fields.map(|field| format!("field {field}")));
     let warnings: Vec<String> = warning(driver, &ignored).into_iter().chain(not_upgradable(call, driver, subject, masters)).collect();
     Ok((!warnings.is_empty()).then(|| warnings.join("; ")))
+}
+
+/// A schedule that takes no snapshots would be worse than none.
+fn snapshot_schedule(call: &Call<'_>, driver: &str, labels: &BTreeMap<String, String>) -> Result<(), Error> {
+    let is_requested = labels::requested(labels).any(|(name, _)| name == snapshot::INTERVAL);
+    if is_requested && driver::maintains_clusters(call, driver) { crate::resource::snapshot::require_store(call) } else { Ok(()) }
+}
+
+/// Checks the new labels of a cluster, or of its node group `group`.
+///
+/// # Errors
+/// 400 if one is invalid.
+pub(super) fn relabel(
+    call: &Call<'_>,
+    (driver, subject): (&str, Subject<'_>),
+    group: Option<&str>,
+    (old, new): (&BTreeMap<String, String>, &BTreeMap<String, String>),
+) -> Result<Warning, Error> {
+    let changed = changed(old, new);
+    snapshot_schedule(call, driver, &changed)?;
+    let warning =
+        warning(driver, &ignored_labels(call, driver, subject, &changed, if group.is_some() { Setting::Group } else { Setting::Label })?);
+    Ok(warning.map(|warning| group.map(|name| format!("node group {name}: ")).unwrap_or_default() + &warning))
 }
 
 /// Warns of a cluster that looks durable, because it has a load balancer or boot volumes, but whose state no upgrade could keep.
@@ -172,6 +197,7 @@ pub(super) fn upgrade(
 ) -> Result<Warning, Error> {
     let (driver, subject) = (cluster.driver.as_str(), Subject { cluster: &cluster.wanted, template: from });
     driver::check(call, driver, |driver| driver.check_upgrade(subject, masters))?;
+    let follows_labels = driver::maintains_clusters(call, driver) && from.coe == to.coe;
     let fixed = [
         ("driver", driver::named(to).is_some_and(|named| named != driver)),
         ("server_type", from.server_type != to.server_type),
@@ -180,16 +206,26 @@ pub(super) fn upgrade(
     if let Some(field) = set(fixed).next().filter(|_| from.coe == to.coe) {
         return Err(Error::invalid(format!("cannot upgrade: the new template has a different {field}; create a new cluster instead")));
     }
-    // An upgrade changes the image, the Kubernetes version and the healing policy. All other settings of a node are fixed when it is created.
+    if follows_labels {
+        driver::check(call, driver, |driver| driver.check_template(subject, to))?;
+    }
+    // With other drivers, an upgrade changes only the image, the Kubernetes version and the healing policy.
     let changed = changed(&from.labels, &to.labels);
     labels::validate(&changed)?;
+    snapshot_schedule(call, driver, &changed)?;
     let mut ignored = Vec::new();
-    let applies = |name| name == "auto_healing_enabled" || (name == "kube_tag" && !ignores(call, driver, subject, Setting::Label(name)));
+    let applies = |name| {
+        name == "auto_healing_enabled" || ((follows_labels || name == "kube_tag") && !ignores(call, driver, subject, Setting::Label(name)))
+    };
     for (name, value) in labels::requested(&changed).filter(|(name, _)| !applies(*name)) {
         ignored.push(ignored_label(name, value, "in an upgrade")?);
     }
     ignored.extend(set(template_fields(from, to)).chain(set(inherited_fields(from, to))).map(|field| format!("field {field}")));
-    Ok((!ignored.is_empty()).then(|| format!("no effect in an upgrade: {}", ignored.join(", "))))
+    let ignored = (!ignored.is_empty()).then(|| format!("no effect in an upgrade: {}", ignored.join(", ")));
+    let keeps_nodes = follows_labels && from.image_id == to.image_id && labels::requested(&changed).next().is_some();
+    let kept =
+        keeps_nodes.then(|| "both templates have the same image, so running nodes keep the settings that they have booted with".to_owned());
+    Ok(ignored.into_iter().chain(kept).reduce(|first, second| format!("{first}; {second}")))
 }
 
 fn volume_size(template: &TemplateSpec, size: Option<u32>) -> Result<(), Error> {

@@ -170,7 +170,7 @@ type Written<const STATUS: u16> = Either<Reply<BayResponse<'static>, STATUS>, Ac
 /// Responds with the whole bay, or from version 1.2 on with its id.
 async fn respond<const STATUS: u16>(call: &Call<'_>, changed: &WriteResult) -> Result<Written<STATUS>, Error> {
     if let Some(planned) = &changed.previewed {
-        let preview = dry_run::answer(call, BayResponse::new(call, &changed.details), planned.as_ref()).await?;
+        let preview = dry_run::answer(call, BayResponse::new(call, &changed.details), planned).await?;
         return Ok(Either::Right(Either::Right(preview)));
     }
     if call.version >= version::ASYNCHRONOUS_BAYS {

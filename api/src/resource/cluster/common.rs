@@ -3,14 +3,17 @@
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use model::{
-    cluster::{Cluster, Health, Observed},
+    cluster::{Cluster, Health, Observed, Status, change::Target},
     command::HealthReport,
 };
 use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::operations::{Change, ClusterDetails};
+use super::{
+    driver,
+    operations::{Change, ClusterDetails},
+};
 use crate::{
     error::Error,
     rest::{
@@ -141,10 +144,16 @@ pub(super) fn read_patch(
     let node_count = node_count.or(model::defaults::NODE_COUNT);
     let health = health(&mut fields);
     let reason = fields.dictionary_within("health_status_reason", REASON_BYTES).some();
-    for (name, before) in fixed {
-        let after = fields.take(&name);
-        if !same(&before, &after) {
-            fields.add_error(format!("{name} cannot be changed; only node_count, health_status and health_status_reason can"));
+    let in_place = rules.dictionaries.contains(&"labels") && IN_PLACE.iter().all(|name| fixed.iter().any(|(field, _)| field == name));
+    let can_change = in_place && driver::maintains_clusters(call, &details.cluster.driver);
+    let target = can_change.then(|| read_target(&mut fields, details, &named)).flatten();
+    for (name, before) in fixed.into_iter().filter(|(name, _)| !(can_change && IN_PLACE.contains(&name.as_str()))) {
+        if !same(&before, &fields.take(&name)) {
+            fields.add_error(match (can_change, in_place && IN_PLACE.contains(&name.as_str())) {
+                (true, _) => format!("{name} cannot be changed; only {}, node_count and the health can", IN_PLACE.join(", ")),
+                (_, true) => format!("{name} cannot be changed with driver {}; only node_count and the health can", details.cluster.driver),
+                _ => format!("{name} cannot be changed; only node_count, health_status and health_status_reason can"),
+            });
         }
     }
     fields.finish()?;
@@ -157,7 +166,21 @@ pub(super) fn read_patch(
         node_count: named("node_count").then_some(node_count),
         health: (report.health.is_some() || report.has_reason).then_some(report),
         rollback,
+        target,
     })
+}
+
+/// The fields that a [change](model::cluster::change) sets.
+const IN_PLACE: [&str; 4] = ["flavor_id", "master_flavor_id", "labels", "master_count"];
+
+/// Returns the target of a patch, if it differs. After a failure, naming a field with its stored value undoes the failed change.
+fn read_target(fields: &mut Fields, details: &ClusterDetails, named: &impl Fn(&str) -> bool) -> Option<Target> {
+    let current = Target::of(&details.cluster, &details.groups);
+    let mut target = current.clone();
+    (target.spec.flavor_id, target.spec.master_flavor_id) = (fields.optional_text("flavor_id"), fields.optional_text("master_flavor_id"));
+    (target.spec.labels, target.master_count) = (fields.dictionary("labels").or(BTreeMap::new()), master_count(fields));
+    let undoes = details.cluster.status() == Status::UpdateFailed && IN_PLACE.into_iter().any(named);
+    (target != current || undoes).then_some(target)
 }
 
 /// Whether a patched value equals the old one after type coercion.
@@ -200,7 +223,7 @@ impl Row for Cluster {
             "floating_ip_enabled" => Key::from(wanted.floating_ip_enabled),
             "master_lb_enabled" => Key::from(wanted.master_lb_enabled),
             "labels" => Key::Text(wanted.labels.iter().map(|(key, value)| format!("{key}={value},")).collect()),
-            "stack_id" => seen(super::driver::backend_id),
+            "stack_id" => seen(driver::backend_id),
             "api_address" => seen(|seen| seen.api_address.as_deref()),
             "coe_version" => seen(|seen| seen.coe_version.as_deref()),
             "container_version" => seen(|seen| seen.container_version.as_deref()),

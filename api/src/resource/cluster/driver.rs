@@ -3,7 +3,7 @@
 //! Members announce their drivers by name, so a rolling upgrade can add one. Magnum selects a driver by server type, image distribution and
 //! COE. Templates written for its drivers ([`MAGNUM`]) keep working: they get the default driver for their COE.
 
-use model::{Command, Fault, View, cluster::Observed, command::LedgerWrite, driver::Capabilities, member, template::TemplateSpec};
+use model::{Fault, View, cluster::Observed, driver::Capabilities, member, template::TemplateSpec};
 
 use crate::{
     error::Error,
@@ -96,10 +96,10 @@ fn select<'a>(template: &'a TemplateSpec, settings: &'a Settings, announced: &[S
     Ok(driver)
 }
 
-/// A driver that keeps a ledger cannot write it before the upgrade is finalized.
+/// A driver may need commands that are written only after the upgrade is finalized.
 fn check_version(driver: &dyn Capabilities, cluster_version: u32) -> Result<(), Error> {
-    let needed = model::version::needed(&Command::LedgerWrite(LedgerWrite::default()));
-    if cluster_version < needed && driver.inventory(&[]).is_ok() {
+    let needed = driver.cluster_version();
+    if cluster_version < needed {
         let remedy = "an operator must run `jeroboam upgrade finalize`";
         return Err(Error::invalid(format!("driver {} needs cluster version {needed}; {remedy}", driver.name())));
     }
@@ -149,6 +149,21 @@ fn enabled(driver: &str, settings: &Settings) -> Result<(), Error> {
 
 fn announced(view: &(impl View + ?Sized)) -> Result<Vec<String>, Fault> {
     Ok(member::query::all(view)?.into_iter().flat_map(|member| member.drivers).filter(|driver| !driver.contains(ENGINE)).collect())
+}
+
+/// Whether a driver changes running clusters, takes snapshots and supports short-lived credentials.
+pub(crate) fn maintains_clusters(call: &Call<'_>, driver: &str) -> bool {
+    capabilities(call, driver).is_some_and(|driver| driver.maintains_clusters())
+}
+
+/// # Errors
+/// 400 that names `action`, unless the driver [maintains clusters](maintains_clusters).
+pub(crate) fn require_maintenance(call: &Call<'_>, driver: &str, action: &str) -> Result<(), Error> {
+    if maintains_clusters(call, driver) {
+        Ok(())
+    } else {
+        Err(Error::invalid(format!("driver {driver} cannot {action}; driver openstack can")))
+    }
 }
 
 /// Whether the nodes of a driver are servers of an OpenStack cloud.

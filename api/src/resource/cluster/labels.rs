@@ -3,8 +3,12 @@
 use std::collections::BTreeMap;
 
 use model::{
-    cluster::brake::{MAX_UNHEALTHY, MaxUnhealthy},
+    cluster::{
+        brake::{MAX_UNHEALTHY, MaxUnhealthy},
+        window,
+    },
     defaults::boolean,
+    snapshot,
 };
 
 use crate::{
@@ -16,6 +20,8 @@ use crate::{
 /// magnum-cluster-api and magnum-capi-helm, one per line. `min_node_count` is left out, because it has an effect with every driver.
 const MAGNUM: &str = include_str!("magnum_labels.txt");
 
+/// Our labels that only some drivers honour. Those drivers validate them: to others they may be labels of the user.
+const OWN: [&str; 3] = [window::LABEL, snapshot::INTERVAL, snapshot::RETENTION];
 const BOOLEANS: [&str; 2] = ["auto_healing_enabled", "master_lb_floating_ip_enabled"];
 const INTEGERS: [&str; 6] =
     ["auto_healing_after", "boot_volume_size", "max_node_count", "min_node_count", "node_drain_timeout", "node_ready_timeout"];
@@ -46,7 +52,7 @@ pub(crate) fn validate(labels: &BTreeMap<String, String>) -> Result<(), Error> {
 pub(super) fn requested(labels: &BTreeMap<String, String>) -> impl Iterator<Item = (&str, &str)> {
     let set = labels.iter().map(|(name, value)| (name.as_str(), value.trim())).filter(|(_, value)| !value.is_empty());
     let off = |name: &str, value: &str| name.ends_with("_enabled") && boolean(value) == Some(false);
-    set.filter(move |(name, value)| MAGNUM.lines().any(|known| known == *name) && !off(name, value))
+    set.filter(move |(name, value)| MAGNUM.lines().chain(OWN).any(|known| known == *name) && !off(name, value))
 }
 
 /// Whether ignoring this label would leave a cluster less protected than its user believes.

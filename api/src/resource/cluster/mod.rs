@@ -3,6 +3,7 @@
 pub(crate) mod actions;
 pub(crate) mod admission;
 pub(crate) mod bulk_delete;
+pub(crate) mod change;
 pub(crate) mod classic;
 mod common;
 pub(crate) mod current;
@@ -12,6 +13,7 @@ mod filter;
 pub(crate) mod labels;
 pub(crate) mod obstacles;
 pub(crate) mod operations;
+pub(crate) mod plan;
 pub(crate) mod privileged;
 pub(crate) mod resources;
 pub(crate) mod trust;

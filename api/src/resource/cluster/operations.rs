@@ -7,19 +7,19 @@ use std::{
 
 use model::{
     Class, Command, Fault, Ident, NamePage, Page, Scope, View,
-    cluster::{Cluster, ClusterSpec, query, resolved::ResolvedIds},
+    cluster::{Cluster, ClusterSpec, change::Target, query, resolved::ResolvedIds},
     command::{ClusterCreate, ClusterDelete, ClusterUpdate, HealthReport},
     defaults,
     driver::Subject,
     id::{ClusterId, NodeGroupId, OperationId, TemplateId},
     nodegroup::{self, DEFAULT_WORKER, NodeGroup, query::Counts},
-    operation::{self, Operation},
+    operation,
     template::{self, Template},
 };
 use raft::Reading;
 use uuid::Uuid;
 
-use super::{admission, driver, filter::ListFilter, obstacles, privileged, trust, versions};
+use super::{admission, change, driver, filter::ListFilter, obstacles, plan::Preview, privileged, trust, versions};
 use crate::{
     encrypt,
     error::Error,
@@ -135,6 +135,8 @@ pub(super) struct Change {
     pub(super) health: Option<HealthReport>,
     /// Whether a failed resize is rolled back.
     pub(super) rollback: bool,
+    /// The new flavors, labels or number of masters, if the patch starts a change.
+    pub(super) target: Option<Target>,
 }
 
 /// The cluster after a write, and whether the request was a replay.
@@ -142,8 +144,8 @@ pub(super) struct Change {
 pub(crate) struct WriteResult {
     pub(super) details: ClusterDetails,
     pub(super) replayed: bool,
-    /// Set for a dry run, with the operation that would start, if any.
-    pub(super) previewed: Option<Option<Operation>>,
+    /// Set for a dry run.
+    pub(super) previewed: Option<Preview>,
 }
 
 /// Returns one page of the clusters visible to the caller.
@@ -210,7 +212,7 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest, missing: Cla
         }
         let spec = prepare_create(call, reading, request.clone(), missing).await?;
         if call.options.dry_run {
-            let previewed = previewed(call, &call.read_newest().await?, Command::ClusterCreate(spec.command));
+            let previewed = previewed(call, &call.read_newest().await?, spec.command.id, Command::ClusterCreate(spec.command));
             return previewed.map_err(|error| error.reclassify(Class::Missing, missing));
         }
         match submit_create(call, spec, missing).await {
@@ -351,20 +353,10 @@ pub(super) async fn update(
         allow(call, "cluster:update", &cluster)?;
         let details = ClusterDetails::of(&*reading.view, cluster)?;
         call.check_revision(details.cluster.revision)?;
-        let Change { node_count, health, rollback } = change(&details)?;
-        admission::group_size(call, &details.cluster.driver, &details.cluster.coe, node_count.unwrap_or(0))?;
-        admission::growth(call, &*reading.view, &details.cluster, (details.workers(), node_count.unwrap_or(0)))?;
-        let command = Command::ClusterUpdate(ClusterUpdate {
-            id: details.cluster.id,
-            expected_revision: details.cluster.revision,
-            node_count,
-            health,
-            operation: OperationId::new(call.uuid()),
-            rollback: rollback.then(|| OperationId::new(call.uuid())),
-        });
+        let command = update_command(call, &*reading.view, &details, change(&details)?).await?;
         obstacles::check(call, &reading, &details.cluster, &command).await?;
         if call.options.dry_run {
-            return previewed(call, &reading, command);
+            return previewed(call, &reading, details.cluster.id, command);
         }
         drop(reading);
         match call.write(command).await {
@@ -375,11 +367,48 @@ pub(super) async fn update(
     }
 }
 
+async fn update_command(call: &Call<'_>, view: &(dyn View + Sync), details: &ClusterDetails, patch: Change) -> Result<Command, Error> {
+    let (Change { node_count, health, rollback, target }, cluster) = (patch, &details.cluster);
+    if let Some(target) = target {
+        if node_count.is_some_and(|count| count != details.workers()) || health.is_some() || rollback {
+            return Err(Error::invalid("a change of flavors, labels or masters needs a request without node_count, health or rollback"));
+        }
+        if target.master_count != details.counts.masters {
+            allow(call, "cluster:resize", cluster)?;
+        }
+        return change::command(call, view, cluster, target, change::max_batch_size(call)?).await;
+    }
+    change::refuse_batch_size(call)?;
+    admission::group_size(call, &cluster.driver, &cluster.coe, node_count.unwrap_or(0))?;
+    admission::growth(call, view, cluster, (details.workers(), node_count.unwrap_or(0)))?;
+    Ok(Command::ClusterUpdate(ClusterUpdate {
+        id: cluster.id,
+        expected_revision: cluster.revision,
+        node_count,
+        health,
+        operation: OperationId::new(call.uuid()),
+        rollback: rollback.then(|| OperationId::new(call.uuid())),
+    }))
+}
+
+/// The input of [`act`].
+pub(crate) enum Request {
+    Command(Box<Command>),
+    /// Becomes a command after further checks.
+    Change(Box<Target>),
+}
+
+impl From<Command> for Request {
+    fn from(command: Command) -> Self {
+        Self::Command(Box::new(command))
+    }
+}
+
 /// Starts an asynchronous operation. `command` authorizes it and builds it from the current state and the expected revision.
-pub(crate) async fn act(
+pub(crate) async fn act<R: Into<Request>>(
     call: &Call<'_>,
     scope: Scope<'_>,
-    command: impl FnOnce(&dyn View, &ClusterDetails, u64) -> Result<Command, Error>,
+    command: impl FnOnce(&dyn View, &ClusterDetails, u64) -> Result<R, Error>,
 ) -> Result<WriteResult, Error> {
     let reading = call.read_newest().await?;
     if let Some(applied) = call.prior_outcome(&reading)? {
@@ -389,13 +418,16 @@ pub(crate) async fn act(
     let cluster = require_one(query::find(&*reading.view, ident(name), scope)?, NOUN, name)?;
     let details = ClusterDetails::of(&*reading.view, cluster)?;
     let expected_revision = call.bound_revision(details.cluster.revision)?;
-    let command = command(&*reading.view, &details, expected_revision)?;
+    let command = match command(&*reading.view, &details, expected_revision)?.into() {
+        Request::Command(command) => *command,
+        Request::Change(target) => change::command(call, &*reading.view, &details.cluster, *target, None).await?,
+    };
     if let Command::ClusterCredentials(rotation) = &command {
         trust::check_caller(call, rotation.secrets.as_ref()).await?;
     }
     obstacles::check(call, &reading, &details.cluster, &command).await?;
     if call.options.dry_run {
-        return previewed(call, &reading, command);
+        return previewed(call, &reading, details.cluster.id, command);
     }
     drop(reading);
     let applied = call.write(command).await?;
@@ -440,14 +472,16 @@ async fn read_back(call: &Call<'_>, applied: &Applied, before: ClusterDetails) -
 }
 
 /// Returns the cluster as `command` would leave it.
-fn previewed(call: &Call<'_>, reading: &Reading, command: Command) -> Result<WriteResult, Error> {
+pub(crate) fn previewed(call: &Call<'_>, reading: &Reading, id: ClusterId, command: Command) -> Result<WriteResult, Error> {
     let (done, state) = dry_run::preview(call, &*reading.view, reading, command)?;
-    let applied = Applied { done, index: reading.index, replayed: false };
-    let cluster = query::by_id(&state, ClusterId::new(applied.object()))?;
+    let (applied, cluster) = (Applied { done, index: reading.index, replayed: false }, query::by_id(&state, id)?);
     let cluster = cluster.ok_or_else(|| Error::internal("a dry run produced no cluster"))?;
     let operation = match applied.operation() {
         Some(operation) => operation::query::by_id(&state, OperationId::new(operation))?,
         None => None,
     };
-    Ok(WriteResult { details: ClusterDetails::of(&state, cluster)?, replayed: false, previewed: Some(operation) })
+    let mut details = ClusterDetails::of(&state, cluster)?;
+    let preview = Preview::of(call, &state, (&mut details.cluster, &mut details.groups), operation)?;
+    details.counts = nodegroup::query::counts(&details.groups);
+    Ok(WriteResult { details, replayed: false, previewed: Some(preview) })
 }

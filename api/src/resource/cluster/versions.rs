@@ -12,6 +12,7 @@ use model::{
     },
     driver::{Setting, Subject},
     nodegroup::NodeGroup,
+    snapshot::Snapshot,
     template::TemplateSpec,
 };
 
@@ -57,6 +58,16 @@ pub(crate) fn create_group(
         Some((masters, kubelet)) => skew::check_kubelet(masters, (&group.name, kubelet)).map_err(Error::invalid),
         None => Ok(()),
     }
+}
+
+/// Checks that the cluster's masters can read a snapshot.
+///
+/// # Errors
+/// 400 if that would be a downgrade, or skip a minor version.
+pub(super) fn restore(cluster: &Cluster, snapshot: &Snapshot) -> Result<(), Error> {
+    let stored = snapshot.contents.as_ref().and_then(|contents| KubeVersion::parse(&contents.kube_version));
+    let checked = stored.zip(running(cluster)).map_or(Ok(()), |(from, to)| skew::check_upgrade(from, to));
+    checked.map_err(|reason| Error::invalid(format!("the snapshot does not suit the masters' version: {reason}")))
 }
 
 /// An upgrade to be checked.

@@ -13,14 +13,15 @@ use super::{
 };
 use crate::{
     error::Error,
-    resource::cluster::{LabelDifferences, NODES_MAX},
+    resource::cluster::{LabelDifferences, NODES_MAX, actions},
     rest::{
         call::Call,
         decode::{Fields, Object, Value},
+        dry_run::Planned,
         link::{self, Links},
         listing::{Listed, Listing},
         patch::{self, Rules},
-        reply::{NoContent, Reply},
+        reply::{Either, NoContent, Reply},
         time::Timestamp,
         version,
     },
@@ -33,7 +34,7 @@ const READ_ONLY: [&str; 6] = ["stack_id", "project_id", "node_addresses", "links
 const IGNORED: [&str; 10] =
     ["id", "uuid", "cluster_id", "is_default", "status", "status_reason", "version", "labels_overridden", "labels_added", "labels_skipped"];
 
-const PATCH: Rules = Rules { internal: &[], fixed: &[], dictionaries: &["node_labels", "node_taints"] };
+const PATCH: Rules = Rules { internal: &[], fixed: &[], dictionaries: &["labels", "node_labels", "node_taints"] };
 
 /// A taint. A missing value is omitted, not null.
 #[derive(Serialize, JsonSchema)]
@@ -165,8 +166,21 @@ fn reply<const STATUS: u16>(call: &Call<'_>, details: &NodeGroupDetails) -> Resu
     Ok(Reply::json(&NodeGroupResponse::new(details, links))?.revision(details.group.revision))
 }
 
-fn accepted(call: &Call<'_>, changed: &WriteResult) -> Result<Reply<NodeGroupResponse<'static>, 202>, Error> {
-    Ok(reply(call, &changed.details)?.replayed(changed.replayed))
+type OrPlanned<T> = Either<T, Reply<Planned<'static>>>;
+
+async fn respond<T>(
+    call: &Call<'_>,
+    result: WriteResult,
+    written: impl FnOnce(&NodeGroupDetails, bool) -> Result<T, Error>,
+) -> Result<OrPlanned<T>, Error> {
+    match result {
+        WriteResult::Written(details, replayed) => written(&details, replayed).map(Either::Left),
+        WriteResult::Previewed(previewed) => actions::planned(call, &previewed).await.map(Either::Right),
+    }
+}
+
+async fn accepted(call: &Call<'_>, result: WriteResult) -> Result<OrPlanned<Reply<NodeGroupResponse<'static>, 202>>, Error> {
+    respond(call, result, |details, replayed| Ok(reply(call, details)?.replayed(replayed))).await
 }
 
 /// `GET /v1/clusters/{cluster}/nodegroups`
@@ -220,42 +234,51 @@ pub(crate) fn declare_fields(fields: &mut Fields) {
 }
 
 /// `POST /v1/clusters/{cluster}/nodegroups`
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<NodeGroupResponse<'static>, 202>, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<OrPlanned<Reply<NodeGroupResponse<'static>, 202>>, Error> {
     call.allow_any("nodegroup:create")?;
     call.require_version(version::NODE_GROUPS)?;
     let mut fields = call.fields()?;
     let (request, node_metadata) = read(&mut fields);
     fields.finish()?;
-    accepted(call, &operations::create(call, CreateRequest { node_metadata: node_metadata?, ..request }).await?)
+    accepted(call, operations::create(call, CreateRequest { node_metadata: node_metadata?, ..request }).await?).await
 }
 
 /// Returns the mutable fields as a patch document.
 fn document(group: &NodeGroup) -> Object {
-    let labels = group.node_labels.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
+    let map = |labels: &BTreeMap<String, String>| {
+        Value::Map(labels.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect())
+    };
     let fields = [
         ("min_node_count", Value::Integer(group.min_node_count.into())),
         ("max_node_count", Value::number(group.max_node_count)),
-        ("node_labels", Value::Map(labels)),
+        ("flavor_id", Value::text(group.flavor_id.as_deref())),
+        ("image_id", Value::text(group.image_id.as_deref())),
+        ("labels", map(&group.labels)),
+        ("node_labels", map(&group.node_labels)),
         ("node_taints", node_metadata::document(&group.node_taints)),
     ];
     fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// `PATCH /v1/clusters/{cluster}/nodegroups/{nodegroup}`
-pub(crate) async fn update(call: &Call<'_>) -> Result<Reply<NodeGroupResponse<'static>, 202>, Error> {
+pub(crate) async fn update(call: &Call<'_>) -> Result<OrPlanned<Reply<NodeGroupResponse<'static>, 202>>, Error> {
     call.allow_any("nodegroup:update")?;
     call.require_version(version::NODE_GROUPS)?;
     let changed = operations::update(call, |group| {
-        let mut fields = patch::apply(document(group), &call.body, &PATCH)?;
+        let mut named = Vec::new();
+        let mut fields = patch::apply_noting(document(group), &call.body, &PATCH, &mut named)?;
+        let (flavor_id, image_id) = (fields.optional_text("flavor_id"), fields.optional_text("image_id"));
+        let (labels, names_settings) =
+            (fields.dictionary("labels").or(BTreeMap::new()), named.iter().any(|name| !name.ends_with("_node_count")));
         let node_metadata = read_node_metadata(&mut fields);
         let bounds = bounds(&mut fields);
         fields.finish()?;
-        Ok(Change { bounds, node_metadata: node_metadata? })
+        Ok(Change { bounds, node_metadata: node_metadata?, flavor_id, image_id, labels, names_settings })
     });
-    accepted(call, &changed.await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?)
+    accepted(call, changed.await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?).await
 }
 
 /// `DELETE /v1/clusters/{cluster}/nodegroups/{nodegroup}`
-pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
-    Ok(Reply::nothing().replayed(operations::delete(call).await?))
+pub(crate) async fn delete(call: &Call<'_>) -> Result<OrPlanned<NoContent>, Error> {
+    respond(call, operations::delete(call).await?, |_, replayed| Ok(Reply::nothing().replayed(replayed))).await
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::{
     Class, Command, Fault, Page, Scope, View,
-    cluster::{self, Cluster},
+    cluster::{self, Cluster, Status, change::Target},
     command::{NodeGroupCreate, NodeGroupDelete, NodeGroupUpdate},
     id::{NodeGroupId, OperationId},
     node,
@@ -17,7 +17,7 @@ use super::node_metadata;
 use crate::{
     error::Error,
     lookup,
-    resource::cluster::{admission, driver, obstacles, operations, versions},
+    resource::cluster::{admission, change, driver, obstacles, operations, versions},
     rest::{
         call::{Applied, Call, ident, require_one},
         decode::fields::shortened,
@@ -74,11 +74,16 @@ pub(super) struct CreateRequest {
     pub(super) node_metadata: NodeMetadata,
 }
 
-/// The effect of a patch: size limits, node labels and taints.
+/// The fields of a group after a patch.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Change {
     pub(super) bounds: (u32, Option<u32>),
     pub(super) node_metadata: NodeMetadata,
+    pub(super) flavor_id: Option<String>,
+    pub(super) image_id: Option<String>,
+    pub(super) labels: BTreeMap<String, String>,
+    /// Whether the patch names a field other than the bounds.
+    pub(super) names_settings: bool,
 }
 
 /// Kubernetes node labels and taints.
@@ -98,11 +103,16 @@ impl NodeMetadata {
     }
 }
 
-/// The node group after a write, and whether the request was a replay.
+/// The result of a request that changes a group.
 #[derive(Debug)]
-pub(super) struct WriteResult {
-    pub(super) details: NodeGroupDetails,
-    pub(super) replayed: bool,
+pub(super) enum WriteResult {
+    /// The group afterwards, and whether the request was a replay.
+    Written(Box<NodeGroupDetails>, bool),
+    Previewed(Box<operations::WriteResult>),
+}
+
+fn previewed(call: &Call<'_>, reading: &raft::Reading, cluster: &Cluster, command: Command) -> Result<WriteResult, Error> {
+    operations::previewed(call, reading, cluster.id, command).map(|previewed| WriteResult::Previewed(Box::new(previewed)))
 }
 
 fn cluster_of(call: &Call<'_>, view: &(impl View + ?Sized), scope: Scope<'_>) -> Result<Cluster, Error> {
@@ -217,6 +227,9 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     };
     let command = Command::NodeGroupCreate(NodeGroupCreate { group, operation: OperationId::new(call.uuid()), warning });
     obstacles::check(call, &call.read_local().await?, &cluster, &command).await?;
+    if call.options.dry_run {
+        return previewed(call, &call.read_newest().await?, &cluster, command);
+    }
     let applied = call.write(command).await?;
     read_back(call, &applied, details).await
 }
@@ -242,23 +255,13 @@ pub(super) async fn update(call: &Call<'_>, change: impl Fn(&NodeGroup) -> Resul
         let cluster = cluster_of(call, &*reading.view, call.own_scope())?;
         let previous = named(call, &*reading.view, &cluster, "nodegroup:update")?;
         let details = NodeGroupDetails::of(&*reading.view, &cluster, previous.clone())?;
-        let template = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default();
-        drop(reading);
         call.check_revision(previous.revision)?;
-        let Change { bounds, node_metadata } = change(&previous)?;
-        node_metadata.validate(previous.role == model::nodegroup::ROLE_MASTER)?;
-        let expected_revision = previous.revision;
-        let relabels = (&node_metadata.labels, &node_metadata.taints) != (&previous.node_labels, &previous.node_taints);
-        let group = NodeGroup {
-            min_node_count: bounds.0,
-            max_node_count: bounds.1,
-            node_labels: node_metadata.labels,
-            node_taints: node_metadata.taints,
-            ..previous
-        };
-        let warning = if relabels { admission::relabel_group(call, &cluster, &template.spec, &group)? } else { None };
-        let command = NodeGroupUpdate { group, expected_revision, operation: OperationId::new(call.uuid()), warning };
-        match call.write(Command::NodeGroupUpdate(command)).await {
+        let command = update_command(call, &*reading.view, &cluster, &previous, change(&previous)?).await?;
+        if call.options.dry_run {
+            return previewed(call, &reading, &cluster, command);
+        }
+        drop(reading);
+        match call.write(command).await {
             Ok(applied) => return read_back(call, &applied, details).await,
             Err(error) if call.should_retry(attempt, &error) => attempt += 1,
             Err(error) => return Err(error),
@@ -266,28 +269,77 @@ pub(super) async fn update(call: &Call<'_>, change: impl Fn(&NodeGroup) -> Resul
     }
 }
 
-/// Deletes a group. Returns whether the request was a replay.
-pub(super) async fn delete(call: &Call<'_>) -> Result<bool, Error> {
+async fn update_command(
+    call: &Call<'_>,
+    view: &(dyn View + Sync),
+    cluster: &Cluster,
+    previous: &NodeGroup,
+    patch: Change,
+) -> Result<Command, Error> {
+    let Change { bounds: (min_node_count, max_node_count), node_metadata, flavor_id, image_id, labels, names_settings } = patch;
+    node_metadata.validate(previous.role == model::nodegroup::ROLE_MASTER)?;
+    let relabeled = NodeGroup { node_labels: node_metadata.labels, node_taints: node_metadata.taints, ..previous.clone() };
+    let group = NodeGroup { flavor_id, image_id, labels, ..relabeled.clone() };
+    // After a failure, naming a field with its stored value undoes the failed change.
+    let replaces_nodes = group != *previous || (names_settings && previous.status() == Status::UpdateFailed);
+    if group != relabeled || (replaces_nodes && driver::maintains_clusters(call, &cluster.driver)) {
+        if (min_node_count, max_node_count) != (previous.min_node_count, previous.max_node_count) {
+            return Err(Error::invalid("a change of the nodes' settings needs a request without min_node_count and max_node_count"));
+        }
+        return change::command(call, view, cluster, target(view, cluster, previous, group)?, change::max_batch_size(call)?).await;
+    }
+    change::refuse_batch_size(call)?;
+    let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default();
+    let warning = if group == *previous { None } else { admission::relabel_group(call, cluster, &template.spec, &group)? };
+    let (group, operation) = (NodeGroup { min_node_count, max_node_count, ..group }, OperationId::new(call.uuid()));
+    Ok(Command::NodeGroupUpdate(NodeGroupUpdate { group, expected_revision: previous.revision, operation, warning }))
+}
+
+/// The flavor of a default group is a field of its cluster.
+fn target(view: &dyn View, cluster: &Cluster, previous: &NodeGroup, group: NodeGroup) -> Result<Target, Error> {
+    let mut target = Target::of(cluster, &query::of_cluster(view, cluster.id)?);
+    if group.is_default {
+        if (&group.image_id, &group.labels) != (&previous.image_id, &previous.labels) {
+            return Err(Error::invalid("a default node group has the image and the labels of its cluster; upgrade or update that instead"));
+        }
+        let is_master = group.role == model::nodegroup::ROLE_MASTER;
+        let flavor = if is_master { &mut target.spec.master_flavor_id } else { &mut target.spec.flavor_id };
+        flavor.clone_from(&group.flavor_id);
+    } else if (previous.flavor_id.is_some() && group.flavor_id.is_none()) || group.image_id.is_none() {
+        return Err(Error::invalid("flavor_id and image_id cannot be removed"));
+    }
+    Ok(Target { group: Some(group), ..target })
+}
+
+/// Deletes a group.
+pub(super) async fn delete(call: &Call<'_>) -> Result<WriteResult, Error> {
     call.allow_any("nodegroup:delete")?;
     call.require_version(crate::rest::version::NODE_GROUPS)?;
     let reading = call.read_newest().await?;
     if let Some(applied) = call.prior_outcome(&reading)? {
-        return Ok(applied.replayed);
+        return Ok(WriteResult::Written(Box::default(), applied.replayed));
     }
     let cluster = cluster_of(call, &*reading.view, call.own_scope())?;
     let group = named(call, &*reading.view, &cluster, "nodegroup:delete")?;
     let expected_revision = call.bound_revision(group.revision)?;
     let command = Command::NodeGroupDelete(NodeGroupDelete { id: group.id, expected_revision, operation: OperationId::new(call.uuid()) });
     obstacles::check(call, &reading, &cluster, &command).await?;
+    if call.options.dry_run {
+        return previewed(call, &reading, &cluster, command);
+    }
     drop(reading);
-    Ok(call.write(command).await?.replayed)
+    Ok(WriteResult::Written(Box::default(), call.write(command).await?.replayed))
 }
 
 /// Reads the group after a write. Falls back to `before` if it has already been deleted.
 async fn read_back(call: &Call<'_>, applied: &Applied, before: NodeGroupDetails) -> Result<WriteResult, Error> {
     let reading = call.read_after(applied.index).await?;
     let view = &*reading.view;
-    let present = query::by_id(view, NodeGroupId::new(applied.object()))?;
+    // The object of a change is the cluster.
+    let present = match query::by_id(view, NodeGroupId::new(applied.object()))? {
+        None => query::find(view, applied.object().into(), ident(call.param(1)))?,
+        found => found,
+    };
     let cluster = present.as_ref().map(|group| cluster::query::by_id(view, group.cluster)).transpose()?.flatten();
     let details = match (present, cluster) {
         (Some(group), Some(cluster)) => NodeGroupDetails::of(view, &cluster, group)?,
@@ -296,7 +348,7 @@ async fn read_back(call: &Call<'_>, applied: &Applied, before: NodeGroupDetails)
         }
         _ => before,
     };
-    Ok(WriteResult { details, replayed: applied.replayed })
+    Ok(WriteResult::Written(Box::new(details), applied.replayed))
 }
 
 impl Row for NodeGroup {

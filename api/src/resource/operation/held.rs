@@ -47,6 +47,7 @@ fn progress(operation: &Operation) -> Option<String> {
     let verb = match operation.kind() {
         Kind::ClusterUpgrade => "upgrading",
         Kind::ClusterHeal => "replacing",
+        Kind::ClusterChange => "changing",
         _ => "removing",
     };
     let names = roll.batch.iter().map(|node| if node.name.is_empty() { node.external_id.as_str() } else { node.name.as_str() });

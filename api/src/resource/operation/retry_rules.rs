@@ -26,7 +26,7 @@ fn rule(kind: Kind, workload: Option<WorkloadKind>) -> Cow<'static, str> {
         Kind::ClusterRotate => Cow::Borrowed("certificate:rotate_ca"),
         Kind::ClusterCredentials => Cow::Borrowed("credential:rotate"),
         // No user requests the original healing; a cluster label triggers it.
-        Kind::ClusterHeal => Cow::Borrowed("cluster:update"),
+        Kind::ClusterHeal | Kind::ClusterChange => Cow::Borrowed("cluster:update"),
         kind => Cow::Owned(kind.word().replace("workload.", &format!("{noun}.")).replace('.', ":")),
     }
 }

@@ -26,7 +26,7 @@ use crate::keystone::Cloud;
 const UNASKED: &[&str] = &[];
 
 /// The resources whose rules inspect the object in the path.
-const THINGS: [&str; 15] = [
+const THINGS: [&str; 16] = [
     "bay:",
     "baymodel:",
     "certificate:",
@@ -41,6 +41,7 @@ const THINGS: [&str; 15] = [
     "pod:",
     "rc:",
     "service:",
+    "snapshot:",
     "x509keypair:",
 ];
 

@@ -76,6 +76,7 @@ impl Fixture {
             "kept" => return self.kept.clone(),
             "project" => return self.project().await,
             "operation" => return self.operation().await,
+            "snapshot" => return owner::snapshot(&self.server, home).await,
             "cluster" => return self.cluster("member").await,
             "theirs" => return self.cluster("other").await,
             "pod" | "rc" | "service" => {

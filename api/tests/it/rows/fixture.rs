@@ -78,6 +78,7 @@ impl Fixture {
             "home" => self.home.clone(),
             "pods" => self.pods.clone(),
             "nodegroup" => self.nodegroup(cast.get("cluster").unwrap()).await,
+            "snapshot" => owner::snapshot(&self.server, cast.get("cluster").unwrap()).await,
             "container" => self.container(on).await,
             "pod" | "rc" | "service" => self.workload(word, cast).await,
             "manifest" => self.manifest(),

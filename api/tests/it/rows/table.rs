@@ -683,6 +683,29 @@ pub(super) const ROWS: &[Row] = &[
     ),
     held("J-CONSOLE-01", &[("GET", "/v1/clusters/{cluster}/nodes")], &["console::nodes_are_paged_and_hidden_from_other_projects"]),
     held("J-LEDGER-01", &[("GET", "/v1/clusters/{cluster}/resources")], &["join::only_a_driver_with_a_ledger_lists_resources"]),
+    held(
+        "J-SNAPSHOT-01",
+        &[
+            ("GET", "/v1/clusters/{cluster}/snapshots"),
+            ("POST", "/v1/clusters/{cluster}/snapshots"),
+            ("GET", "/v1/clusters/{cluster}/snapshots/{snapshot}"),
+            ("DELETE", "/v1/clusters/{cluster}/snapshots/{snapshot}"),
+            ("POST", "/v1/clusters/{cluster}/actions/restore"),
+        ],
+        &["maintenance::snapshots_are_requested_listed_and_deleted"],
+    ),
+    held("J-ACCESS-01", &[("POST", "/v1/clusters/{cluster}/credentials")], &["maintenance::a_credential_is_short_lived_and_audited"]),
+    held(
+        "J-CATALOG-01",
+        &[
+            ("GET", "/v1/catalog"),
+            ("PUT", "/v1/jeroboam/catalog/{template}"),
+            ("GET", "/v1/jeroboam/catalog/{template}/upgrade"),
+            ("POST", "/v1/jeroboam/catalog/{template}/upgrade"),
+            ("DELETE", "/v1/jeroboam/catalog/{template}/upgrade"),
+        ],
+        &["maintenance::operators_edit_the_catalog_and_run_fleet_upgrades"],
+    ),
     held("J-CONSOLE-02", &[("GET", "/v1/jeroboam/ownership/summary")], &["console::ownership_summary_counts_clusters_by_owner"]),
     held("J-EVENT-03", &[("GET", "/v1/jeroboam/watch")], &["watching::watch_streams_project_changes_in_order_and_resumes"]),
     held(

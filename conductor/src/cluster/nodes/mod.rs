@@ -5,9 +5,10 @@
 //! that the engine keeps tells a rebuilt node from its stale status. The provisioner's nodes are listed a few times per batch; waiting polls
 //! only the engine.
 //!
-//! `survey` has the pure decisions, `engine` the waits for the engine, and `wait` their time limits.
+//! `maintenance` has the steps of changes and restores, `survey` the pure decisions, `engine` the waits for the engine, and `wait` their time limits.
 
 mod engine;
+mod maintenance;
 mod survey;
 mod wait;
 
@@ -19,7 +20,7 @@ use model::{node::Node, operation::Machine, template::TemplateSpec};
 use crate::{
     cluster::{
         act::provisioned_effect,
-        decide::{REMOVE_NODES, REPLACE_NODE, UPDATE, UPGRADE, UPGRADE_NODES},
+        decide::{CHANGE, CHANGE_NODES, REMOVE_NODES, REPLACE_NODE, RESTORE, UPDATE, UPGRADE, UPGRADE_NODES},
         job::Job,
         observe,
     },
@@ -35,7 +36,7 @@ const RESCHEDULING: Duration = Duration::from_secs(30);
 
 /// Whether a step may take nodes out of service.
 pub(crate) fn changes_nodes(step: &str) -> bool {
-    [REMOVE_NODES, REPLACE_NODE, UPGRADE_NODES, UPDATE, UPGRADE].contains(&step)
+    [REMOVE_NODES, REPLACE_NODE, UPGRADE_NODES, UPDATE, UPGRADE, CHANGE_NODES, CHANGE, RESTORE].contains(&step)
 }
 
 /// One attempt at a step that changes nodes.
@@ -66,6 +67,9 @@ pub(crate) async fn run(
         REPLACE_NODE => change.replace().await?,
         UPGRADE_NODES => change.upgrade(&job.batch).await?,
         UPGRADE => change.upgrade_rest().await?,
+        CHANGE_NODES => Box::pin(change.change(&job.batch)).await?,
+        CHANGE => return Box::pin(change.finish_change()).await,
+        RESTORE => Box::pin(change.restore()).await?,
         _ => return change.update().await,
     }
     Ok(Effect::default())
@@ -110,6 +114,10 @@ impl<'a> NodeChange<'a> {
             let leaving = survey::of_batch(&listed, &job.batch);
             if machine.master && !leaving.is_empty() {
                 self.await_masters(&listed, &job.batch).await?;
+                // A store that is down must not cost the cluster its redundancy.
+                if let Err(error) = self.back_up().await {
+                    tracing::warn!(cluster = %desired.id, %error, "replacing a master without a snapshot");
+                }
             }
             self.drain(&leaving).await?;
         }
@@ -144,6 +152,7 @@ impl<'a> NodeChange<'a> {
         }
         self.await_masters(&listed, batch).await?;
         if first.master {
+            self.back_up().await?;
             self.engine().await?.prepare_master_upgrade().await?;
         }
         self.until_done(|| provisioner.surge(mark, desired, to, &ids)).await?;
@@ -169,7 +178,8 @@ impl<'a> NodeChange<'a> {
                 self.upgrade(&[machine]).await?;
             }
         }
-        self.until_done(|| provisioner.upgrade(mark, desired, to, &[])).await
+        self.until_done(|| provisioner.upgrade(mark, desired, to, &[])).await?;
+        provisioner.publish_settings(desired).await
     }
 
     /// Reconciles the cluster with its spec. A group can have more nodes than the records showed when the batches were planned, as after

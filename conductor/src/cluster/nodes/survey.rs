@@ -62,6 +62,22 @@ pub(super) fn upgraded(listed: &[ObservedNode], batch: &[Machine], waiting: &[Ma
     listed.iter().filter(|node| in_batch(node) || (in_group(node) && has_image(node, image) && !contains(waiting, node))).cloned().collect()
 }
 
+/// Returns the nodes that must be ready around a change's batch: the new server of its master, or the workers of its group that the change
+/// has added or keeps.
+pub(super) fn successors(listed: &[ObservedNode], batch: &[Machine], waiting: &[Machine]) -> Vec<ObservedNode> {
+    let succeeds =
+        |node: &ObservedNode, old: &Machine| if old.master { old.name == node.name } else { node.group.as_ref() == Some(&old.group) };
+    let stays = |node: &ObservedNode| !contains(waiting, node) && batch.iter().all(|old| old.external_id != node.external_id);
+    listed.iter().filter(|node| stays(node) && batch.iter().any(|old| succeeds(node, old))).cloned().collect()
+}
+
+/// Returns the engine's nodes that are named like the provisioner's, which does not list them. A restored state still shows them as ready.
+pub(super) fn without_server(listed: &[ObservedNode], report: &NodeReport) -> Vec<Machine> {
+    let is_ours = |name: &str| ["master-", "minion-"].iter().any(|prefix| name.starts_with(prefix));
+    let gone = report.nodes.iter().filter(|known| is_ours(&known.name) && listed.iter().all(|node| node.name != known.name));
+    gone.map(|known| Machine { name: known.name.clone(), ..Machine::default() }).collect()
+}
+
 /// Returns the node that has replaced `old`: the one with its name, or else the newest of its group.
 pub(super) fn replacement(listed: &[ObservedNode], old: &Machine, recorded: &[Node]) -> Option<ObservedNode> {
     let serial = |node: &ObservedNode| {

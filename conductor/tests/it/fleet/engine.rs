@@ -98,7 +98,7 @@ impl Engine for FleetEngine {
             .map(|node| ObservedNode { external_id: node.id, name: node.name, ready: node.ready, ..ObservedNode::default() })
             .collect();
         let health = if nodes.iter().all(|node| node.ready) { Health::Healthy } else { Health::Unhealthy };
-        Ok(ObservedEngine { health: Some(health), nodes, ..ObservedEngine::default() })
+        Ok(ObservedEngine { health: Some(health), nodes, coe_version: Some("v1.34.0".to_owned()), ..ObservedEngine::default() })
     }
     fn drains(&self) -> bool {
         true

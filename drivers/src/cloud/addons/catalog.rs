@@ -55,6 +55,9 @@ pub(super) struct Addon {
     pub(super) repository: String,
     pub(super) chart: String,
     pub(super) version: String,
+    /// Replaces `version` for a minor version of Kubernetes, such as `v1.33`.
+    #[serde(default)]
+    pub(super) versions: BTreeMap<String, String>,
     /// A label that overrides `version`.
     pub(super) version_label: Option<String>,
     pub(super) namespace: String,
@@ -99,6 +102,10 @@ impl Catalog {
             for addon in file.addons.values_mut().filter_map(Value::as_object_mut) {
                 addon.insert("repository".to_owned(), mirror.clone().into());
             }
+        }
+        // A version that the operator has chosen holds for every version of Kubernetes.
+        for (name, _) in overrides.addons.iter().filter(|(_, addon)| addon.get("version").or(addon.get("chart")).is_some()) {
+            file.addons.get_mut(name).and_then(Value::as_object_mut).map(|addon| addon.remove("versions"));
         }
         for (section, base, entries) in [("helm", &mut file.helm, overrides.helm), ("addons", &mut file.addons, overrides.addons)] {
             if let Some((name, _)) = entries.iter().find(|(name, entry)| entry.is_null() && !base.contains_key(*name)) {
@@ -167,7 +174,11 @@ impl Addon {
         check_name("namespace", &self.namespace)?;
         self.workload_namespace.iter().try_for_each(|namespace| check_name("workload_namespace", namespace))?;
         check_url("repository", &self.repository, &REPOSITORY_SCHEMES)?;
-        for (key, word) in [("chart", &self.chart), ("version", &self.version)] {
+        if self.versions.keys().any(|minor| minor.strip_prefix("v1.").is_none_or(|number| number.parse::<u8>().is_err())) {
+            return Err("the keys of versions must be minor versions of Kubernetes, such as v1.33".to_owned());
+        }
+        let versions = self.versions.values().map(|version| ("versions", version));
+        for (key, word) in [("chart", &self.chart), ("version", &self.version)].into_iter().chain(versions) {
             if !values::is_word(word) {
                 return Err(format!("{key} must start with a letter or digit and contain only those and . _ + -"));
             }

@@ -1,5 +1,5 @@
 # The built-in add-on catalog. docs/guide/add-ons.md describes the keys; the setting addon_catalog overrides them.
-# The versions suit Kubernetes 1.34.
+# The versions suit Kubernetes 1.34. The cloud provider's charts have one series for each minor version of Kubernetes.
 
 # For images without helm. The checksums are those of Helm's release notes.
 helm:
@@ -79,6 +79,7 @@ addons:
     repository: https://kubernetes.github.io/cloud-provider-openstack
     chart: openstack-cloud-controller-manager
     version: 2.34.2
+    versions: {v1.31: 2.31.x, v1.32: 2.32.x, v1.33: 2.33.x, v1.35: 2.35.x, v1.36: 2.36.x}
     namespace: kube-system
     values:
       # The name ends the description of each load balancer, by which a deletion of the cluster finds it.
@@ -102,6 +103,7 @@ addons:
     repository: https://kubernetes.github.io/cloud-provider-openstack
     chart: openstack-cinder-csi
     version: 2.34.3
+    versions: {v1.31: 2.31.x, v1.32: 2.32.x, v1.33: 2.33.x, v1.35: 2.35.x, v1.36: 2.36.x}
     namespace: kube-system
     values:
       clusterID: ${cluster_id}

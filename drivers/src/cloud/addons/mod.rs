@@ -8,6 +8,7 @@
 //! grpc HOST:PORT
 //! addon NAME NAMESPACE WORKLOAD-NAMESPACE|- cloud|grpc|- REPOSITORY CHART VERSION VALUES-AS-JSON
 //! addon NAME - - unavailable - - - REASON
+//! remove NAME NAMESPACE
 //! ```
 
 mod catalog;
@@ -44,6 +45,38 @@ pub(crate) struct Plan {
     pub(crate) keystone_auth: bool,
     /// Whether a chart provides the pod network.
     pub(crate) own_network: bool,
+    /// The chart versions that replace those of the manifest, by add-on and minor version of Kubernetes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) versions: BTreeMap<String, BTreeMap<String, String>>,
+}
+
+impl Plan {
+    /// Returns the manifest for masters of this version of Kubernetes, such as `v1.34.3`.
+    pub(crate) fn manifest_for(&self, kubernetes: &str) -> String {
+        let minor = Vec::from_iter(kubernetes.split('.').take(2)).join(".");
+        let line = |line: &str| {
+            let mut fields = Vec::from_iter(line.splitn(9, ' '));
+            if let ["addon", name, .., version, _] = fields.as_mut_slice() {
+                *version = self.versions.get(*name).and_then(|versions| versions.get(&minor)).map_or(*version, String::as_str);
+            }
+            fields.join(" ")
+        };
+        Vec::from_iter(self.manifest.lines().map(line)).join("\n")
+    }
+
+    /// Returns the plan that also uninstalls the add-ons that only `earlier` has. It keeps the earlier removals, which may not have run.
+    pub(crate) fn after(self, earlier: &Self) -> Self {
+        fn release(line: &str) -> Option<(&str, &str)> {
+            let mut words = line.split(' ');
+            words.next().filter(|kind| ["addon", "remove"].contains(kind)).and(words.next().zip(words.next()))
+        }
+        let is_kept = |name: &str| self.manifest.lines().filter_map(release).any(|(kept, _)| kept == name);
+        let gone = earlier.manifest.lines().filter_map(release).filter(|(name, _)| !is_kept(name));
+        let mut lines = Vec::from_iter(gone.map(|(name, namespace)| format!("remove {name} {namespace}")));
+        let sources = if self.manifest.is_empty() { &earlier.manifest } else { &self.manifest };
+        lines.extend(sources.lines().filter(|line| !self.manifest.is_empty() || line.starts_with("helm ")).map(str::to_owned));
+        Self { manifest: lines.join("\n"), ..self }
+    }
 }
 
 /// Returns whether a label selects or configures a built-in add-on.
@@ -136,8 +169,12 @@ impl Catalog {
             )));
         }
         let has = |label| selected.iter().any(|(_, addon)| addon.label.as_deref() == Some(label));
+        let is_chosen =
+            |addon: &Addon| addon.version_label.as_ref().and_then(|label| super::labels::get(&desired.spec.labels, label)).is_some();
+        let following = selected.iter().filter(|(_, addon)| !addon.versions.is_empty() && !is_chosen(addon));
         Ok(Plan {
             manifest,
+            versions: following.map(|(name, addon)| ((*name).to_owned(), addon.versions.clone())).collect(),
             external_cloud_provider: has(CLOUD_PROVIDER),
             keystone_auth: has(KEYSTONE_AUTH),
             own_network: selected.iter().any(|(_, addon)| addon.network_driver.is_some()),

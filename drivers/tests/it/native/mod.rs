@@ -1,5 +1,6 @@
 //! The driver `openstack` on the fake cloud. The crate `infrastructure` tests the cloud's faults, and `tests/machines` boots real nodes.
 
+mod changes;
 mod rotation;
 mod scaling;
 mod stored;

@@ -130,6 +130,8 @@ fn settings(backend: &Backend) -> native::Settings {
     };
     let (many, boot_timeout) = (10_000.try_into().unwrap(), Duration::from_secs(60));
     native::Settings {
+        snapshots: None,
+        tunnels: false,
         cloud,
         join_url: "https://api.test/v1/join".to_owned(),
         autoscaler_address: Some("api.test:9515".to_owned()),

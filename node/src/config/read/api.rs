@@ -44,6 +44,7 @@ impl Reader<'_> {
                 default: Some(self.text("api.default_driver")?.to_owned()).filter(|name| !name.is_empty()),
             },
             certificate_lifetime: Duration::from_secs(86_400) * self.number::<u32>("api.certificate_days", 1, 1825)?,
+            credential_lifetime: Duration::from_secs(60) * self.number::<u32>("api.credential_minutes", 1, 1440)?,
             network_drivers: self.network_drivers("api.network_drivers")?,
             one_service: self.flag("api.one_service")?,
             console: self.flag("api.console")?,

@@ -26,9 +26,35 @@ impl Reader<'_> {
             cloud,
             join_url: format!("{url}/v1/join"),
             autoscaler_address: self.optional("autoscaler.advertise", Self::autoscaler_address)?,
+            snapshots: self.optional("drivers.openstack.snapshot_store", Self::snapshot_store)?,
+            tunnels: self.flag("drivers.openstack.tunnels")?,
             boot_timeout: self.duration("drivers.openstack.boot_timeout")?,
             requests_per_second: limit("drivers.openstack.requests_per_second")?,
             concurrent_requests: limit("drivers.openstack.concurrent_requests")?,
+        })
+    }
+
+    fn snapshot_store(&self, key: &str) -> Result<native::Store, Error> {
+        let (text, access) = (self.text(key)?.trim(), "drivers.openstack.s3_access_key");
+        let (access_key, secret) = (self.text(access)?.trim().to_owned(), "drivers.openstack.s3_secret_key_file");
+        if text.starts_with('/') {
+            let unused = || self.invalid(access, "must be empty if snapshot_store is a directory");
+            return if access_key.is_empty() { Ok(native::Store::Directory(text.into())) } else { Err(unused()) };
+        }
+        let is_url = |uri: http::Uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some_and(|host| !host.is_empty());
+        let url = text
+            .trim_end_matches('/')
+            .rsplit_once('/')
+            .filter(|(endpoint, _)| endpoint.parse().is_ok_and(is_url) && !text.contains(['?', '#', '@']));
+        let (endpoint, bucket) =
+            url.ok_or_else(|| self.invalid(key, "must be an absolute path, or a URL that ends with a bucket's name"))?;
+        let missing = |key| self.invalid(key, "must be set if snapshot_store is a bucket");
+        Ok(native::Store::S3 {
+            endpoint: format!("{endpoint}/"),
+            bucket: bucket.to_owned(),
+            region: self.text("drivers.openstack.s3_region")?.trim().to_owned(),
+            access_key: Some(access_key).filter(|key| !key.is_empty()).ok_or_else(|| missing(access))?,
+            secret_key: Secret::new(self.optional(secret, Self::password_file)?.ok_or_else(|| missing(secret))?),
         })
     }
 

@@ -21,6 +21,8 @@ use prost::Message;
 
 use crate::world::{cluster_spec, id, objects, only_key, secrets, trustor};
 
+mod maintenance;
+
 /// Few IDs, so that commands hit the same objects.
 fn some<K: 'static>() -> impl Strategy<Value = Id<K>> {
     (1_u128..5).prop_map(id)
@@ -374,6 +376,7 @@ fn asked() -> impl Strategy<Value = Submitted> {
         1 => sinks(),
         1 => key_pairs(),
         2 => workloads(),
+        4 => maintenance::commands(),
     ];
     let limit = proptest::option::weighted(0.2, 0_u32..3);
     let actor =
@@ -441,7 +444,7 @@ fn late_bind(tables: &MemoryTables, command: &mut Command) {
         Command::OperationCancel(cancel) => aim(tables, &mut cancel.operation),
         Command::OperationPause(pause) => aim(tables, &mut pause.operation),
         Command::OperationRetry(retry) => aim_failed(tables, &mut retry.operation),
-        _ => {}
+        _ => maintenance::late_bind(tables, command),
     }
     let incarnation = |number| model::member::query::by_number(tables, MemberId(number)).unwrap().map_or(1, |member| member.incarnation);
     let epoch = |cluster| model::ownership::query::of(tables, cluster).unwrap().map_or(0, |ownership| ownership.epoch);

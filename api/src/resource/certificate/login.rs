@@ -1,0 +1,93 @@
+//! `POST /v1/clusters/{cluster}/credentials`: a short-lived certificate for the caller, as kubectl's exec plugins print it.
+//!
+//! The certificate names the Keystone user and the group of a role. It is handed out only once its event is in the log.
+
+use std::time::Duration;
+
+use certificates::Client;
+use http::header;
+use model::{Command, cluster_secrets::Purpose, command::ClusterAccess};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::operations::{allowed, secrets_of, signing_error};
+use crate::{
+    encrypt,
+    error::Error,
+    resource::cluster::driver,
+    rest::{call::Call, decode::Fields, reply::Reply},
+};
+
+pub(super) const API_VERSION: &str = "client.authentication.k8s.io/v1";
+const MIN_LIFETIME_S: u32 = 10;
+const MAX_LIFETIME_S: u32 = 86_400;
+
+/// A role, with its policy rule and its group in Kubernetes. Unlike `system:masters`, these groups are subject to RBAC.
+#[derive(Clone, Copy)]
+pub(super) struct Role {
+    pub(super) name: &'static str,
+    pub(super) rule: &'static str,
+    group: &'static str,
+}
+
+const VIEWER: Role = Role { name: "viewer", rule: "credential:viewer", group: "jeroboam:viewers" };
+pub(super) const ROLES: [Role; 2] = [VIEWER, Role { name: "admin", rule: "credential:admin", group: "kubeadm:cluster-admins" }];
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ExecCredential<'a> {
+    api_version: &'static str,
+    kind: &'static str,
+    status: Status<'a>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(inline)]
+struct Status<'a> {
+    expiration_timestamp: String,
+    client_certificate_data: &'a str,
+    client_key_data: &'a str,
+}
+
+fn read(fields: &mut Fields) -> (Role, Option<u32>) {
+    let name = fields.choice("role", &ROLES.map(|role| role.name)).some();
+    let role = ROLES.into_iter().find(|role| Some(role.name) == name.as_deref()).unwrap_or(VIEWER);
+    (role, fields.integer("lifetime", MIN_LIFETIME_S, MAX_LIFETIME_S).some())
+}
+
+/// Declares the request body for the OpenAPI document.
+pub(crate) fn declare_fields(fields: &mut Fields) {
+    read(fields);
+}
+
+pub(crate) async fn issue(call: &Call<'_>) -> Result<Reply<ExecCredential<'static>>, Error> {
+    if ROLES.iter().all(|role| call.allow_any(role.rule).is_err()) {
+        call.allow_any(VIEWER.rule)?;
+    }
+    let mut fields = call.fields()?;
+    let (role, lifetime_s) = read(&mut fields);
+    fields.finish()?;
+    call.allow_any(role.rule)?;
+    if call.options.key.is_some() {
+        return Err(Error::invalid("each credential has its own audit record, so this request takes no idempotency key"));
+    }
+    let max_s = u32::try_from(call.app.settings.credential_lifetime.as_secs()).unwrap_or(MAX_LIFETIME_S);
+    let lifetime_s = Some(lifetime_s.unwrap_or(max_s)).filter(|seconds| *seconds <= max_s);
+    let lifetime_s = lifetime_s.ok_or_else(|| Error::invalid(format!("lifetime must be at most {max_s} seconds in this cloud")))?;
+    let view = call.read_newest().await?.view;
+    let cluster = allowed(call, &*view, call.param(0), role.rule)?;
+    driver::require_maintenance(call, &cluster.driver, "issue short-lived credentials")?;
+    let secrets = secrets_of(&*view, &cluster)?;
+    drop(view);
+
+    let (now_ms, valid) = (call.app.handle.platform().wall.now_ms(), Duration::from_secs(lifetime_s.into()));
+    let client = Client { name: format!("keystone:{}", call.caller.user_id), organization: role.group.to_owned(), now_ms, valid };
+    let issued =
+        encrypt::authority(call, &secrets, Purpose::Cluster).await?.issue_client(&client).map_err(|error| signing_error(&error))?;
+    let not_after = certificates::CertificateAuthority::not_after(&issued.certificate_pem).map_err(Error::internal)?;
+    let expiration_timestamp = jiff::Timestamp::from_second(not_after).map_err(Error::internal)?.to_string();
+    call.write(Command::ClusterAccess(ClusterAccess { id: cluster.id, role: role.name.to_owned(), lifetime_s })).await?;
+    let status = Status { expiration_timestamp, client_certificate_data: &issued.certificate_pem, client_key_data: issued.key.pem() };
+    Ok(Reply::json(&ExecCredential { api_version: API_VERSION, kind: "ExecCredential", status })?.with(header::CACHE_CONTROL, "no-store"))
+}

@@ -1,0 +1,128 @@
+//! Builds the command of a [change](model::cluster::change). Patches of clusters and node groups, and resizes of the masters, lead here.
+
+use model::{
+    Class, Command, View,
+    cluster::{Cluster, change::Target},
+    command::ClusterChange,
+    driver::Subject,
+    id::OperationId,
+    ledger, node,
+    nodegroup::{self, NodeGroup},
+    operation::Machine,
+    plan::Records,
+    template::{self, TemplateSpec},
+};
+
+use super::{NODES_MAX, admission, driver, versions};
+use crate::{error::Error, lookup, rest::call::Call};
+
+/// etcd gets slower with each member, and more than seven add no safety.
+const MAX_MASTERS: u32 = 7;
+const BOOT_VOLUME: &str = "boot_volume_size";
+
+/// Reads the query parameter `max_batch_size` of a patch.
+pub(crate) fn max_batch_size(call: &Call<'_>) -> Result<Option<u32>, Error> {
+    let invalid = || Error::invalid(format!("max_batch_size must be an integer from 1 to {NODES_MAX}"));
+    call.query
+        .get("max_batch_size")
+        .map(|text| text.parse().ok().filter(|size| (1..=NODES_MAX).contains(size)).ok_or_else(invalid))
+        .transpose()
+}
+
+/// Fails if a patch that replaces no nodes has `max_batch_size`.
+pub(crate) fn refuse_batch_size(call: &Call<'_>) -> Result<(), Error> {
+    max_batch_size(call)?.map_or(Ok(()), |_| Err(Error::invalid("max_batch_size applies only to a patch that changes the nodes' settings")))
+}
+
+/// Checks `target`, whose flavors and image are still names, and selects the nodes that it replaces.
+///
+/// # Errors
+/// 400 if the driver cannot make the change, and 409 while a master that it keeps is down.
+pub(crate) async fn command(
+    call: &Call<'_>,
+    view: &(dyn View + Sync),
+    cluster: &Cluster,
+    mut target: Target,
+    batch: Option<u32>,
+) -> Result<Command, Error> {
+    driver::require_maintenance(call, &cluster.driver, "change a running cluster")?;
+    if !cluster.status().changeable() {
+        return Err(Error::invalid(format!("cluster {} cannot be changed while its status is {}", cluster.id, cluster.status().word())));
+    }
+    let groups = nodegroup::query::of_cluster(view, cluster.id)?;
+    let (template, masters) =
+        (template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec, nodegroup::query::counts(&groups).masters);
+    if target.master_count != masters && (target.master_count.is_multiple_of(2) || target.master_count > MAX_MASTERS) {
+        return Err(Error::invalid(format!("the number of masters must be odd, and at most {MAX_MASTERS}")));
+    }
+    admission::growth(call, view, cluster, (masters, target.master_count))?;
+    let subject = (cluster.driver.as_str(), Subject { cluster: &target.spec, template: &template });
+    let mut warning = admission::relabel(call, subject, None, (&cluster.wanted.labels, &target.spec.labels))?;
+    if let Some((old, new)) = target.group.as_mut().and_then(|new| Some((groups.iter().find(|old| old.id == new.id)?, new))) {
+        warning = admission::relabel(call, subject, Some(&old.name), (&old.labels, &new.labels))?;
+        resolve_group(call, (cluster, &template), old, new).await?;
+    }
+    resolve_flavors(call, cluster, &mut target).await?;
+
+    let (mut changed, mut changed_groups) = (cluster.clone(), groups.clone());
+    target.apply(&mut changed, &mut changed_groups);
+    let (before, rows) = (Records { cluster, template: &template, groups: &groups }, ledger::rows(view, cluster.id, "")?);
+    let after = Records { cluster: &changed, groups: &changed_groups, ..before };
+    let nodes = driver::capabilities(call, &cluster.driver).map_or(Ok(Vec::new()), |driver| driver.outdated(before, after, &rows));
+    let nodes = nodes.map_err(Error::invalid)?;
+    if target.master_count != masters || nodes.iter().any(|node| node.master) {
+        require_ready_masters(view, cluster, &nodes)?;
+    }
+    Ok(Command::ClusterChange(ClusterChange {
+        id: cluster.id,
+        expected_revision: cluster.revision,
+        operation: OperationId::new(call.uuid()),
+        target: Box::new(target),
+        nodes,
+        max_batch_size: batch.unwrap_or(1),
+        warning,
+    }))
+}
+
+/// The rollout would wait for such a master until its deadline.
+fn require_ready_masters(view: &dyn View, cluster: &Cluster, leaving: &[Machine]) -> Result<(), Error> {
+    let nodes = node::query::of_cluster(view, cluster.id)?;
+    match nodes.iter().find(|node| node.master && node.not_ready && leaving.iter().all(|machine| node.name.as_ref() != Some(&machine.name)))
+    {
+        Some(down) => {
+            Err(Error::class(Class::Conflict, format!("{} is not ready; replace it first", down.name.as_deref().unwrap_or_default())))
+        }
+        None => Ok(()),
+    }
+}
+
+/// A name that is unchanged keeps its ID, even if it means another flavor by now.
+async fn resolve_flavors(call: &Call<'_>, cluster: &Cluster, target: &mut Target) -> Result<(), Error> {
+    let (old, Target { spec, resolved, .. }) = (&cluster.wanted, target);
+    let flavors = [
+        (&old.flavor_id, &spec.flavor_id, &mut resolved.flavor),
+        (&old.master_flavor_id, &spec.master_flavor_id, &mut resolved.master_flavor),
+    ];
+    for (before, name, id) in flavors {
+        if before != name {
+            *id = lookup::machines(call, name.as_deref(), None, &spec.labels).await?.ids.flavor;
+        } else if old.labels.get(BOOT_VOLUME) != spec.labels.get(BOOT_VOLUME) {
+            lookup::machines(call, id.as_deref(), None, &spec.labels).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn resolve_group(call: &Call<'_>, cluster: (&Cluster, &TemplateSpec), old: &NodeGroup, new: &mut NodeGroup) -> Result<(), Error> {
+    if old.flavor_id != new.flavor_id {
+        new.resolved_flavor = lookup::machines(call, new.flavor_id.as_deref(), None, &new.labels).await?.ids.flavor;
+    } else if old.labels.get(BOOT_VOLUME) != new.labels.get(BOOT_VOLUME) {
+        lookup::machines(call, new.resolved_flavor.as_deref(), None, &new.labels).await?;
+    }
+    if old.image_id != new.image_id {
+        let facts = lookup::machines(call, None, new.image_id.as_deref(), &new.labels).await?;
+        versions::create_group(call, cluster, new, facts.kube_version)?;
+        new.resolved_image = facts.ids.image;
+    }
+    Ok(())
+}

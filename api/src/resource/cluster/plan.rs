@@ -1,0 +1,155 @@
+//! The plan in a dry run: the servers that the request would create, replace and delete, and the quota that it needs.
+
+use std::collections::BTreeMap;
+
+use model::{
+    View,
+    cluster::{Cluster, upgrade::relabel},
+    ledger,
+    nodegroup::{DEFAULT_MASTER, NodeGroup},
+    operation::{Kind, Operation},
+    plan::{Records, Server, ServerChange},
+    snapshot, template,
+};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::driver;
+use crate::{error::Error, lookup, rest::call::Call};
+
+/// The result of a dry run, beside the cluster.
+#[derive(Debug)]
+pub(crate) struct Preview {
+    /// The operation that would start, if any.
+    pub(crate) operation: Option<Operation>,
+    /// `None` if the driver cannot tell.
+    servers: Option<Vec<ServerChange>>,
+}
+
+/// The effect on a cluster's servers.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ServerPlan")]
+pub(crate) struct PlanResponse {
+    servers: Vec<PlannedServer>,
+    quota: Quota,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct PlannedServer {
+    /// `create`, `replace` or `delete`.
+    action: &'static str,
+    nodegroup: String,
+    /// The node that goes, and the ID of its server.
+    old_name: Option<String>,
+    old_id: Option<String>,
+    /// The node that comes, and its flavor.
+    new_name: Option<String>,
+    flavor: Option<String>,
+}
+
+/// The most that the nodes need at any time beyond the project's present usage. `cores` and `ram_mb` are null if a flavor is unknown.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "PlannedQuota")]
+struct Quota {
+    instances: Option<u64>,
+    cores: Option<u64>,
+    ram_mb: Option<u64>,
+    volumes: Option<u64>,
+    gigabytes: Option<u64>,
+    floating_ips: Option<u64>,
+}
+
+impl Preview {
+    /// `state` has accepted `operation`. A change is applied to `cluster` and `groups`, so that the response shows its result.
+    pub(super) fn of(
+        call: &Call<'_>,
+        state: &dyn View,
+        (cluster, groups): (&mut Cluster, &mut [NodeGroup]),
+        operation: Option<Operation>,
+    ) -> Result<Self, Error> {
+        let (Some(driver), Some(started)) = (driver::capabilities(call, &cluster.driver), &operation) else {
+            return Ok(Self { operation, servers: None });
+        };
+        started.target.iter().for_each(|target| target.apply(cluster, groups));
+        let spec = |id| Ok::<_, Error>(template::query::by_id(state, id)?.unwrap_or_default().spec);
+        let (mut after, template) = (cluster.clone(), spec(started.template.unwrap_or(cluster.template_id))?);
+        relabel(&mut after.wanted.labels, &spec(cluster.template_id)?, &template, false);
+        let snapshot = started.snapshot.map(|id| snapshot::by_id(state, cluster.id, id)).transpose()?.flatten();
+        let records = Records { cluster: &after, template: &template, groups };
+        let servers = driver.plan(records, started, snapshot.as_ref(), &ledger::rows(state, cluster.id, "")?).map_err(Error::invalid)?;
+        // Behind a running operation, the nodes will be others by the time that this one starts.
+        Ok(Self { servers: servers.filter(|_| !started.queued), operation })
+    }
+
+    /// Looks up the flavors that the cluster does not use yet.
+    pub(crate) async fn plan(&self, call: &Call<'_>) -> Result<Option<PlanResponse>, Error> {
+        let (Some(mut servers), Some(operation)) = (self.servers.clone(), &self.operation) else { return Ok(None) };
+        let mut sizes = BTreeMap::new();
+        for server in servers.iter_mut().filter_map(|change| change.new.as_mut()).filter(|server| server.size.is_none()) {
+            if !sizes.contains_key(&server.flavor) {
+                sizes.insert(server.flavor.clone(), lookup::flavor_size(call, &server.flavor).await?);
+            }
+            server.size = sizes.get(&server.flavor).copied().flatten();
+        }
+        let batch =
+            operation.roll.as_ref().map(|roll| roll.batch_max as usize).filter(|max| *max > 0 && operation.kind() != Kind::ClusterRestore);
+        let peak = |usage: fn(&Server) -> Option<u64>| peak(&servers, batch, usage);
+        let quota = Quota {
+            instances: peak(|_| Some(1)),
+            cores: peak(|server| Some(server.size?.0)),
+            ram_mb: peak(|server| Some(server.size?.1)),
+            volumes: peak(|server| Some(server.volumes.len() as u64)),
+            gigabytes: peak(|server| Some(server.volumes.iter().sum())),
+            floating_ips: peak(|server| Some(server.has_floating_ip.into())),
+        };
+        Ok(Some(PlanResponse { servers: servers.into_iter().map(planned).collect(), quota }))
+    }
+}
+
+fn planned(ServerChange { group, old, new }: ServerChange) -> PlannedServer {
+    let action = match (&old, &new) {
+        (Some(_), Some(_)) => "replace",
+        (None, _) => "create",
+        (_, None) => "delete",
+    };
+    let ((old_name, old_id), (new_name, flavor)) =
+        (old.map(|old| (old.name, old.id)).unzip(), new.map(|new| (new.name, new.flavor)).unzip());
+    PlannedServer { action, nodegroup: group, old_name, old_id: old_id.flatten(), new_name, flavor }
+}
+
+/// Adds the growth of all servers to the largest batch, in which old and new ones exist together. Without `batch`, all do.
+fn peak(servers: &[ServerChange], batch: Option<usize>, usage: fn(&Server) -> Option<u64>) -> Option<u64> {
+    let (mut growth, mut overlaps) = (0_u64, BTreeMap::<&str, Vec<u64>>::new());
+    for (change, new) in servers.iter().filter_map(|change| Some((change, change.new.as_ref()?))) {
+        let (old, new) = (change.old.as_ref().map_or(Some(0), usage)?, usage(new)?);
+        growth = growth.saturating_add(new.saturating_sub(old));
+        overlaps.entry(&change.group).or_default().push(old.min(new));
+    }
+    let largest = overlaps.into_iter().map(|(group, mut sizes)| {
+        sizes.sort_unstable();
+        let count = batch.map_or(usize::MAX, |max| if group == DEFAULT_MASTER { 1 } else { max });
+        sizes.into_iter().rev().take(count).sum::<u64>()
+    });
+    Some(growth.saturating_add(if batch.is_some() { largest.max().unwrap_or(0) } else { largest.sum() }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_quota_covers_the_growth_and_the_largest_batch() {
+        let server = |cores| Server { size: Some((cores, 0)), ..Server::default() };
+        let change = |group: &str, old: Option<u64>, new: Option<u64>| ServerChange {
+            group: group.to_owned(),
+            old: old.map(server),
+            new: new.map(server),
+        };
+        let mut servers = vec![change("a", Some(2), Some(4)); 3];
+        servers.extend([change(DEFAULT_MASTER, Some(3), Some(3)), change(DEFAULT_MASTER, Some(3), Some(3)), change("b", Some(9), None)]);
+        let cores = |servers: &[ServerChange], batch| peak(servers, batch, |server| Some(server.size?.0));
+        assert_eq!([Some(1), Some(2), None].map(|batch| cores(&servers, batch)), [Some(6 + 3), Some(6 + 4), Some(12 + 6)]);
+        servers.push(ServerChange { group: "c".to_owned(), old: None, new: Some(Server::default()) });
+        assert_eq!((cores(&servers, Some(1)), peak(&servers, Some(1), |_| Some(1))), (None, Some(2)));
+    }
+}

@@ -1,0 +1,165 @@
+//! Changes with their plans, snapshots, short-lived credentials and the version catalog. No owner acts on these clusters.
+
+use model::{
+    cluster::Observed,
+    command::Observation,
+    operation::{Kind, State},
+};
+use serde_json::{Value, json};
+
+use crate::{observed::OwnedCluster, server::Answer};
+
+async fn native() -> OwnedCluster {
+    OwnedCluster::create("openstack", "kubernetes", json!({"master_lb_enabled": true, "node_count": 2})).await
+}
+
+impl OwnedCluster {
+    async fn send(&self, method: &str, rest: &str, body: &Value, is_dry: bool) -> Answer {
+        let mut request = self.server.ask(method, &format!("{}{rest}", self.path)).at("latest");
+        if is_dry {
+            request = request.header("jeroboam-dry-run", "true");
+        }
+        if body.is_null() { request } else { request.typed("application/json", body.to_string()) }.send().await
+    }
+}
+
+fn set(path: &str, value: impl Into<Value>) -> Value {
+    json!([{"op": if path.starts_with("/labels/") { "add" } else { "replace" }, "path": path, "value": value.into()}])
+}
+
+#[tokio::test]
+async fn a_patch_starts_a_change_that_shows_once_it_has_succeeded() {
+    let cluster = native().await;
+    for (rest, patch, field, value) in [
+        ("?max_batch_size=2", set("/flavor_id", "large"), "flavor_id", json!("large")),
+        ("", set("/labels/kubelet_options", "--v=2"), "labels", json!({"kubelet_options": "--v=2"})),
+        ("", set("/master_count", 3), "master_count", json!(3)),
+        ("/nodegroups/default-master", set("/flavor_id", "big"), "master_flavor_id", json!("big")),
+    ] {
+        assert_eq!(cluster.send("PATCH", rest, &patch, true).await.is(200).json()["cluster"][field], value);
+        cluster.send("PATCH", rest, &patch, false).await.is(202);
+        assert_ne!(cluster.get("").await[field], value);
+        cluster.send("PATCH", "", &set("/flavor_id", "other"), false).await.is(400);
+        assert_eq!((cluster.end(State::Succeeded).await.kind(), &cluster.get("").await[field]), (Kind::ClusterChange, &value));
+    }
+    cluster.resize(json!({"nodegroup": "default-master", "node_count": 5})).await.is(202);
+    cluster.end(State::Failed).await;
+    cluster.resize(json!({"nodegroup": "default-master", "node_count": 3})).await.is(202);
+    assert_eq!(cluster.end(State::Succeeded).await.target.unwrap().master_count, 3);
+
+    let with_count = json!([set("/flavor_id", "x")[0], set("/node_count", 9)[0]]);
+    for (rest, patch, reason) in [
+        ("", set("/master_count", 9), "at most 7"),
+        ("", set("/labels/fixed_subnet_cidr", "10.1.0.0/24"), "cannot be changed"),
+        ("", set("/keypair", "k"), "cannot be changed"),
+        ("", with_count, "without node_count"),
+        ("?max_batch_size=2", set("/node_count", 3), "applies only"),
+        ("/nodegroups/default-worker", set("/image_id", "x"), "upgrade"),
+    ] {
+        let answer = cluster.send("PATCH", rest, &patch, false).await.is(400);
+        assert!(answer.text.contains(reason), "{}", answer.text);
+    }
+}
+
+#[tokio::test]
+async fn a_dry_run_lists_the_servers_and_the_quota() {
+    let cluster = native().await;
+    let observed = Some(Observed { api_address: Some("https://192.0.2.1:6443".to_owned()), ..Observed::default() });
+    cluster.observe(Observation { observed, ..Observation::default() }).await;
+    let group = json!({"name": "pool", "node_count": 2, "flavor_id": "gpu", "labels": {"boot_volume_size": "30"}});
+    let plan = cluster.send("POST", "/nodegroups", &group, true).await.is(200).json()["plan"].take();
+    let pool = Vec::from_iter(plan["servers"].as_array().unwrap().iter().filter(|server| server["nodegroup"] == "pool"));
+    assert_eq!((pool.len(), &pool[1]["action"], &pool[1]["flavor"]), (2, &json!("create"), &json!("gpu")));
+    assert_eq!([&plan["quota"]["volumes"], &plan["quota"]["gigabytes"], &plan["quota"]["cores"]], [&json!(2), &json!(60), &Value::Null]);
+    assert_eq!(cluster.get("/nodegroups").await["nodegroups"].as_array().unwrap().len(), 2);
+    cluster.send("DELETE", "/nodegroups/default-worker", &Value::Null, true).await.is(400);
+}
+
+#[tokio::test]
+async fn other_drivers_refuse_and_name_themselves() {
+    let cluster = OwnedCluster::create("heat", "kubernetes", json!({"labels": {"maintenance_window": "free text"}})).await;
+    for (method, rest, body) in [
+        ("PATCH", "", set("/flavor_id", "large")),
+        ("PATCH", "/nodegroups/default-worker", set("/flavor_id", "large")),
+        ("POST", "/snapshots", Value::Null),
+        ("POST", "/actions/restore", json!({"snapshot": "s"})),
+        ("POST", "/credentials", json!({})),
+    ] {
+        let answer = cluster.send(method, rest, &body, false).await.is(400);
+        assert!(answer.text.contains("driver heat"), "{}", answer.text);
+    }
+    assert!(cluster.get("/events").await.to_string().contains("no effect with driver heat: label maintenance_window"));
+    assert_eq!(cluster.send("PATCH", "", &set("/node_count", 2), true).await.is(200).json()["plan"], Value::Null);
+}
+
+#[tokio::test]
+async fn snapshots_are_requested_listed_and_deleted() {
+    let cluster = native().await;
+    let (path, server) = (format!("{}/snapshots", cluster.path), &cluster.server);
+    let without_store = server.beside(|settings| settings.snapshots = false);
+    server.ask("POST", &path).send_to(&without_store).await.is(409);
+    server.patch(&cluster.path, &set("/labels/etcd_snapshot_interval", "60").to_string()).send_to(&without_store).await.is(409);
+    let uuid = server.ask("POST", &path).send().await.is(202).json()["uuid"].take();
+    let (own, listed) = (format!("/snapshots/{}", uuid.as_str().unwrap()), cluster.get("/snapshots").await);
+    assert_eq!((&listed["snapshots"][0], &listed["snapshots"][0]["status"]), (&cluster.get(&own).await, &json!("CREATING")));
+    server.get(&path).as_("other").send().await.is(404);
+    for (snapshot, status) in [(uuid, 409), (json!("nonsense"), 404)] {
+        cluster.send("POST", "/actions/restore", &json!({ "snapshot": snapshot }), false).await.is(status);
+    }
+    cluster.send("DELETE", &own, &Value::Null, false).await.is(204);
+    assert_eq!(cluster.get(&own).await["status"], "DELETING");
+}
+
+#[tokio::test]
+async fn a_credential_is_short_lived_and_audited() {
+    let cluster = native().await;
+    let path = format!("{}/credentials", cluster.path);
+    let issue = async |token, body: Value| cluster.server.post(&path, &body.to_string()).as_(token).send().await;
+    let expiry = |answer: Answer| {
+        certificates::CertificateAuthority::not_after(answer.json()["status"]["clientCertificateData"].as_str().unwrap()).unwrap()
+    };
+    let (hour, minute) =
+        (issue("reader", json!({})).await.is(200), issue("member", json!({"role": "admin", "lifetime": 60})).await.is(200));
+    assert_eq!(hour.header("cache-control"), Some("no-store"));
+    assert!((3530..=3540).contains(&(expiry(hour) - expiry(minute))));
+    issue("reader", json!({"role": "admin"})).await.is(403);
+    issue("other", json!({})).await.is(404);
+    for body in [json!({"lifetime": 3601}), json!({"role": "root"})] {
+        issue("member", body).await.is(400);
+    }
+    let events = cluster.get("/events").await.to_string();
+    assert_eq!(["viewer for 3600 s", "admin for"].map(|detail| events.matches(detail).count()), [1, 1]);
+}
+
+#[tokio::test]
+async fn operators_edit_the_catalog_and_run_fleet_upgrades() {
+    let cluster = native().await;
+    let server = &cluster.server;
+    let send = async |method, rest, body: &str| {
+        let request = server.ask(method, &format!("/v1/jeroboam/catalog/t{rest}")).as_("admin");
+        if body.is_empty() { request } else { request.typed("application/json", body.to_owned()) }.send().await
+    };
+    for (name, labels) in [("next", json!({"kube_tag": "v1.35.1"})), ("vague", json!({}))] {
+        let template = json!({"name": name, "coe": "kubernetes", "image_id": name, "labels": labels});
+        server.post("/v1/clustertemplates", &template.to_string()).at("latest").send().await.is(201);
+    }
+    send("POST", "/upgrade", "{}").await.is(409);
+    send("PUT", "", r#"{"state": "old"}"#).await.is(400);
+    send("PUT", "", r#"{"state": "deprecated", "successor": "vague"}"#).await.is(200);
+    assert!(send("POST", "/upgrade", "{}").await.is(400).text.contains("version is unknown"));
+    let entry = send("PUT", "", r#"{"state": "expired", "successor": "next"}"#).await.is(200).json();
+    assert_eq!(server.get("/v1/catalog").send().await.is(200).json(), json!({"catalog": [entry]}));
+    assert_eq!(server.get("/v1/catalog").as_("other").send().await.is(200).json(), json!({"catalog": []}));
+    server.post("/v1/clusters", r#"{"cluster_template_id": "t"}"#).at("latest").send().await.is(400);
+
+    send("GET", "/upgrade", "").await.is(404);
+    send("POST", "/upgrade", r#"{"first_wave": 3, "max_wave": 2}"#).await.is(400);
+    let started = send("POST", "/upgrade", "{}").await.is(200).json();
+    assert_eq!(
+        (&started["status"], &started["waiting"]),
+        (&json!("RUNNING"), &json!({"cannot be upgraded to the successor by its driver": 1}))
+    );
+    server.ask("DELETE", "/v1/jeroboam/catalog/t/upgrade").send().await.is(403);
+    send("DELETE", "/upgrade", "").await.is(204);
+    assert_eq!(send("GET", "/upgrade", "").await.is(200).json()["status"], "STOPPED");
+}

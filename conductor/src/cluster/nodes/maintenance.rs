@@ -1,0 +1,101 @@
+//! The steps of a [change](model::cluster::change) and of a restore, and the snapshot that precedes a change of masters.
+
+use std::time::Duration;
+
+use drivers::{Error, ObservedNode};
+use model::{
+    nodegroup,
+    operation::Machine,
+    snapshot::{self, State, Trigger},
+};
+
+use super::{NodeChange, RESCHEDULING, ids, survey};
+use crate::{error::TaskError, reconcile::effect::Effect, snapshots};
+
+const SNAPSHOT_POLL: Duration = Duration::from_millis(500);
+
+impl NodeChange<'_> {
+    fn master_count(&self) -> usize {
+        nodegroup::query::counts(&self.desired.groups).masters as usize
+    }
+
+    /// Replaces or removes a batch. New workers are ready before the old ones are drained.
+    pub(super) async fn change(&mut self, batch: &[Machine]) -> Result<(), Error> {
+        let (provisioner, mark, desired, ids) = (self.provisioner, self.mark, self.desired, ids(batch));
+        let mut listed = self.list().await?;
+        let (leaving, masters) = (survey::of_batch(&listed, batch), listed.iter().filter(|node| node.master).count());
+        // A master that has not booted serves nothing, and the API may be down because it is the only one.
+        if leaving.iter().any(|node| node.ready || !node.master) {
+            if masters > self.master_count() {
+                listed.retain(|node| node.ready || !node.master);
+            }
+            self.await_masters(&listed, batch).await?;
+            if leaving.iter().any(|node| node.master) {
+                self.back_up().await?;
+                self.engine().await?.prepare_master_upgrade().await?;
+            }
+            self.until_done(|| provisioner.add_successors(mark, desired, &ids)).await?;
+            let now = self.list().await?;
+            self.await_ready(&now, &survey::successors(&now, batch, &self.job.waiting)).await?;
+            self.drain(&leaving).await?;
+            if masters == 1 && leaving.iter().any(|node| node.master) && now.len() > 1 {
+                self.pacer.pause(RESCHEDULING).await?;
+            }
+            // Another master may have failed during the drain.
+            self.await_masters(&listed, batch).await?;
+        }
+        self.until_done(|| provisioner.retire_nodes(mark, desired, &ids)).await?;
+        let listed = self.list().await?;
+        self.settle(&listed, batch, &survey::successors(&listed, batch, &self.job.waiting)).await
+    }
+
+    /// Ends a change: adds masters, brings the groups to their size, and updates the add-ons.
+    pub(super) async fn finish_change(&mut self) -> Result<Effect, Error> {
+        let before = self.list().await?;
+        let adds_masters = before.iter().filter(|node| node.master).count() < self.master_count();
+        if adds_masters {
+            self.await_masters(&before, &[]).await?;
+            self.back_up().await?;
+        }
+        let effect = self.update().await?;
+        if adds_masters || self.job.changes_master_count {
+            let listed = self.list().await?;
+            self.await_masters(&listed, &[]).await?;
+        }
+        self.provisioner.publish_settings(self.desired).await.map(|()| effect)
+    }
+
+    /// Replaces the masters, and deletes the restored nodes whose servers are gone.
+    pub(super) async fn restore(&mut self) -> Result<(), Error> {
+        let (provisioner, mark, desired) = (self.provisioner, self.mark, self.desired);
+        let snapshot = self.job.snapshot.as_ref().ok_or_else(|| Error::Refused("the snapshot has been deleted".to_owned()))?;
+        self.until_done(|| provisioner.restore(mark, desired, snapshot)).await?;
+        let (listed, report) = (self.list().await?, self.await_report().await?);
+        let masters: Vec<ObservedNode> = listed.iter().filter(|node| node.master).cloned().collect();
+        self.settle(&listed, &survey::without_server(&listed, &report), &masters).await?;
+        provisioner.publish_settings(desired).await
+    }
+
+    /// Waits for this operation's snapshot, if the provisioner takes any. The limits of its attempts bound the wait.
+    pub(super) async fn back_up(&mut self) -> Result<(), Error> {
+        if !self.provisioner.takes_snapshots() {
+            return Ok(());
+        }
+        let (shared, cluster, id) = (self.shared, self.desired.id, self.mark.operation.uuid().into());
+        let failed = |reason: String| format!("failed to take a snapshot before changing the masters: {reason}");
+        snapshots::request(shared, cluster, id, Trigger::MasterChange).await.map_err(|reason| Error::Broken(failed(reason)))?;
+        loop {
+            let read = async { Ok::<_, TaskError>(snapshot::by_id(&*shared.view().await?, cluster, id)?) };
+            match read.await.map_err(|error| Error::Broken(failed(error.to_string())))? {
+                Some(snapshot) if snapshot.state() == State::Creating => {}
+                Some(snapshot) if snapshot.state() == State::Failed => {
+                    return Err(Error::State(failed(snapshot.error.unwrap_or_default())));
+                }
+                // A user who deletes the snapshot does not want it.
+                _ => return Ok(()),
+            }
+            self.pacer.report("waiting for a snapshot of etcd").await;
+            self.pacer.pause(SNAPSHOT_POLL).await?;
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! The owner's task for [snapshots](model::snapshot): it requests the scheduled ones, takes them, and deletes their objects.
+//!
+//! It runs beside the workers, so a slow store delays no operation except one that waits for a snapshot.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use drivers::Error;
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use model::{
+    Command, cluster,
+    command::{SnapshotCreate, SnapshotProgress, SnapshotReport},
+    id::{ClusterId, SnapshotId},
+    ownership,
+    snapshot::{self, Contents, Snapshot, State, Trigger},
+};
+use tokio::time::{Instant, sleep};
+
+use crate::{error::TaskError, shared::Shared};
+
+const TICK: Duration = Duration::from_secs(1);
+const SCHEDULE_TICK: Duration = Duration::from_secs(30);
+/// The most snapshots that a member works on at a time.
+const CONCURRENT: usize = 4;
+/// The most unfinished snapshots of all members that one look reads.
+const MAX_UNFINISHED: usize = 10_000;
+/// The attempts at one snapshot, including those that a change of owners has interrupted.
+const ATTEMPTS: u32 = 4;
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+const DELETION_PAUSE: Duration = Duration::from_secs(60);
+
+/// Runs forever.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    // A member without a store still fails the requests that others have accepted.
+    if shared.registry.provisioners().any(|(name, _)| name == drivers::native::NAME) || has_store(&shared) {
+        tokio::join!(work(&shared), schedule(&shared));
+    }
+    std::future::pending().await
+}
+
+fn has_store(shared: &Shared) -> bool {
+    shared.registry.provisioners().any(|(_, provisioner)| provisioner.takes_snapshots())
+}
+
+/// Requests a snapshot, unless it exists.
+pub(crate) async fn request(shared: &Shared, cluster: ClusterId, snapshot: SnapshotId, trigger: Trigger) -> Result<(), String> {
+    let written = shared.write_in_any_project(Command::SnapshotCreate(SnapshotCreate { cluster, snapshot, trigger: trigger.into() })).await;
+    written.map_err(|error| error.to_string())?.map(drop).map_err(|refusal| refusal.message)
+}
+
+async fn schedule(shared: &Shared) {
+    let round = async || {
+        let owned = ownership::query::by_member(&*shared.view().await?, shared.member(), usize::MAX)?;
+        for row in owned.iter().filter(|row| shared.is_mine(row)) {
+            let is_due = {
+                let view = shared.view().await?;
+                cluster::query::by_id(&*view, row.cluster)?
+                    .map_or(Ok(false), |cluster| snapshot::is_due(&*view, &cluster, shared.handle.now_ms()))?
+            };
+            if is_due && let Err(error) = request(shared, row.cluster, shared.handle.platform().id().into(), Trigger::Schedule).await {
+                tracing::warn!(cluster = %row.cluster, error, "failed to request a scheduled snapshot");
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok::<(), TaskError>(())
+    };
+    while has_store(shared) {
+        sleep(SCHEDULE_TICK).await;
+        round().await.unwrap_or_else(|error| tracing::debug!(%error, "failed to check the schedules of snapshots"));
+    }
+}
+
+async fn work(shared: &Shared) {
+    // A cluster is in this map while one of its snapshots is worked on, and then until the time of its next turn.
+    let (mut running, mut turns) = (FuturesUnordered::new(), BTreeMap::<ClusterId, Option<Instant>>::new());
+    loop {
+        let next = tokio::select! {
+            Some((cluster, pause)) = running.next() => Some((cluster, pause)),
+            () = sleep(TICK) => None,
+        };
+        turns.extend(next.map(|(cluster, pause): (ClusterId, Duration)| (cluster, Some(Instant::now() + pause))));
+        turns.retain(|_, turn| turn.is_none_or(|turn| turn > Instant::now()));
+        for (snapshot, epoch) in own_unfinished(shared).await.unwrap_or_default() {
+            if running.len() < CONCURRENT && !turns.contains_key(&snapshot.cluster) {
+                turns.insert(snapshot.cluster, None);
+                running.push(async move { (snapshot.cluster, Box::pin(advance(shared, snapshot, epoch)).await.unwrap_or(RETRY_PAUSE)) });
+            }
+        }
+    }
+}
+
+/// Returns those to take before those to delete, and the oldest first.
+async fn own_unfinished(shared: &Shared) -> Result<Vec<(Snapshot, u64)>, TaskError> {
+    let (view, mut own) = (shared.view().await?, Vec::new());
+    for snapshot in snapshot::unfinished(&*view, MAX_UNFINISHED)? {
+        own.extend(shared.epoch_in(&view, snapshot.cluster)?.map(|epoch| (snapshot, epoch)));
+    }
+    own.sort_by_key(|(snapshot, _)| (snapshot.state, snapshot.serial));
+    Ok(own)
+}
+
+/// Makes one attempt, and returns the pause before the cluster's next one.
+async fn advance(shared: &Shared, mut snapshot: Snapshot, epoch: u64) -> Result<Duration, TaskError> {
+    let report = |snapshot: &Snapshot, progress: SnapshotProgress, contents, error: Option<String>| {
+        let (cluster, attempts, progress) = (snapshot.cluster, snapshot.attempts, progress.into());
+        let error = error.map(|error| error.chars().take(500).collect());
+        shared.write(Command::SnapshotReport(SnapshotReport { cluster, snapshot: snapshot.id, epoch, attempts, progress, contents, error }))
+    };
+    let Some(hold) = shared.lease.hold(epoch) else { return Ok(TICK) };
+    let takes = snapshot.state() == State::Creating;
+    if takes && snapshot.attempts >= ATTEMPTS {
+        return report(&snapshot, SnapshotProgress::Failed, None, Some("it was interrupted too often".to_owned())).await.map(|_| TICK);
+    }
+    if takes {
+        if report(&snapshot, SnapshotProgress::Beginning, None, None).await?.is_err() {
+            return Ok(TICK);
+        }
+        snapshot.attempts += 1;
+    }
+    let call = shared.caller(snapshot.cluster, epoch, "snapshot").makes(Box::pin(call(shared, &snapshot)));
+    let Ok(result) = shared.lease.guard(hold, call).await else { return Ok(TICK) };
+    match result {
+        Ok(Some(contents)) => report(&snapshot, SnapshotProgress::Stored, Some(contents), None).await.map(|_| Duration::ZERO),
+        Ok(None) => report(&snapshot, SnapshotProgress::Deleted, None, None).await.map(|_| Duration::ZERO),
+        Err(error) => {
+            tracing::warn!(cluster = %snapshot.cluster, snapshot = %snapshot.id, %error, takes, "failed to take or to delete a snapshot");
+            let error =
+                Some(error).filter(|error| !takes || error.is_final() || snapshot.attempts >= ATTEMPTS).map(|error| error.to_string());
+            if error.is_some() && error != snapshot.error {
+                report(&snapshot, SnapshotProgress::Failed, None, error).await.map(drop)?;
+            }
+            Ok(if takes { RETRY_PAUSE } else { DELETION_PAUSE })
+        }
+    }
+}
+
+/// Takes the snapshot and returns its contents, or deletes its objects.
+async fn call(shared: &Shared, snapshot: &Snapshot) -> Result<Option<Contents>, Error> {
+    let read = async { Ok::<_, TaskError>(shared.endpoint_view(&*shared.view().await?, snapshot.cluster)?) };
+    let view = read.await.map_err(|error| Error::Broken(error.to_string()))?;
+    let desired = view.ok_or_else(|| Error::Gone("the cluster is gone".to_owned()))?.desired;
+    let provisioner = shared.registry.provisioner(&desired)?;
+    match snapshot.state() {
+        State::Creating => provisioner.take_snapshot(&desired, snapshot).await.map(Some),
+        _ if snapshot.attempts == 0 || (snapshot.contents.is_none() && !provisioner.takes_snapshots()) => Ok(None),
+        _ => provisioner.delete_snapshot(&desired, snapshot).await.map(|()| None),
+    }
+}
+
+/// Returns whether a cluster that is being deleted has no snapshot left. Fails with the reason why one cannot be deleted.
+pub(crate) async fn are_deleted(shared: &Shared, cluster: ClusterId) -> Result<bool, Error> {
+    let read = async { Ok::<_, TaskError>(snapshot::of_cluster(&*shared.view().await?, cluster)?) };
+    let left = read.await.map_err(|error| Error::Broken(error.to_string()))?;
+    left.iter().find_map(|snapshot| snapshot.error.clone()).map_or(Ok(left.is_empty()), |error| Err(Error::Broken(error)))
+}

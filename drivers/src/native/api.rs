@@ -1,0 +1,85 @@
+//! The owner's own calls to a cluster's Kubernetes API, and through it to etcd.
+
+use std::time::Duration;
+
+use certificates::CertificateAuthority;
+use http::Method;
+use serde_json::json;
+
+use super::{
+    Settings, describe,
+    script::{self, ETCD_KEY},
+    state::State,
+};
+use crate::{
+    access::{Access, Identity},
+    cloud::addresses,
+    desired::DesiredCluster,
+    error::Error,
+    kubernetes::{
+        Client,
+        client::{Payload, with_timeout},
+        etcd::{Etcd, Messages},
+    },
+    limit,
+};
+
+/// The lifetime of the owner's certificates.
+const LIFETIME: Duration = Duration::from_secs(3600);
+
+pub(super) struct Api<'a> {
+    pub desired: &'a DesiredCluster,
+    pub client: Client,
+}
+
+impl<'a> Api<'a> {
+    /// Fails if the members must not connect to the cluster's address.
+    pub(super) async fn new(settings: &Settings, desired: &'a DesiredCluster, state: &State) -> Result<Self, Error> {
+        let provisioned = super::require(describe::provisioned(desired, state))?;
+        addresses::check("cluster", &provisioned, &settings.cloud.api_cidr)?;
+        let (address, store) = (super::require(provisioned.api_address)?, desired.ledger.store()?);
+        let access = desired.authorities.access(store.wall_ms(), LIFETIME).await?;
+        Ok(Self { desired, client: Client::new(&address, access)?.through(store.tunnel(desired.id).await?) })
+    }
+
+    /// Returns the version of an API server.
+    pub(super) async fn version(&self) -> Result<String, Error> {
+        let found = with_timeout(limit::LOOK, "tell its version", self.client.object(Method::GET, "/version", &Payload::Nothing)).await?;
+        Ok(found["gitVersion"].as_str().unwrap_or_default().chars().take(64).collect())
+    }
+
+    /// Writes a Secret that the masters watch.
+    pub(super) async fn write_secret(&self, name: &str, key: &str, value: &str) -> Result<(), Error> {
+        let secret = Payload::Apply(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {key: value}}));
+        let path = format!("/api/v1/namespaces/kube-system/secrets/{name}?fieldManager=jeroboam&force=true");
+        with_timeout(limit::LOOK, "store a Secret", self.client.bytes(Method::PATCH, &path, &secret)).await.map(drop)
+    }
+
+    /// Masters derive the certificate of etcd's CA from its key and this name (`derive_ca` in `boot/kubeadm-master.sh`).
+    async fn etcd_access(&self) -> Result<Access, Error> {
+        let (keys, now_ms) = (script::keys(self.desired).await?, self.desired.ledger.store()?.wall_ms());
+        let failed = |error: certificates::Error| Error::Refused(format!("cannot sign a certificate for etcd: {error}"));
+        let authority = CertificateAuthority::with_key("etcd-ca", keys.get(ETCD_KEY).map_or("", String::as_str), now_ms).map_err(failed)?;
+        let client = certificates::Client { name: "jeroboam".to_owned(), organization: "jeroboam".to_owned(), now_ms, valid: LIFETIME };
+        let issued = authority.issue_client(&client).map_err(failed)?;
+        let identity = Identity::Certificate { key: issued.key.pem().to_owned(), certificate: issued.certificate_pem };
+        Ok(Access { authority: Some(authority.certificate_pem().to_owned()), identity })
+    }
+
+    /// Starts a snapshot on the first of `masters` that responds.
+    pub(super) async fn snapshot(&self, masters: &[String]) -> Result<Messages, Error> {
+        let (access, mut started) = (self.etcd_access().await?, Err(Error::Refused("no master of the cluster has booted".to_owned())));
+        for master in masters {
+            started = Etcd { api: &self.client, master, access: &access }.snapshot().await;
+            if started.is_ok() {
+                break;
+            }
+        }
+        started
+    }
+
+    /// Asks the etcd member of `master` to remove those at `addresses`.
+    pub(super) async fn remove_etcd_members(&self, master: &str, addresses: &[String]) -> Result<(), Error> {
+        Etcd { api: &self.client, master, access: &self.etcd_access().await? }.remove_members(addresses).await
+    }
+}

@@ -1,0 +1,264 @@
+//! Fleet upgrades: the clusters of a template go to its successor in waves, each inside its [maintenance window](crate::cluster::window).
+//!
+//! The leader only proposes candidates. Apply checks each one again, starts a wave only after the last has ended, and halts on failures,
+//! so neither a change of leaders nor a repeated proposal can exceed a limit. A wave is at most as large as the number of upgrades that
+//! have succeeded.
+
+use prost::Message;
+
+use super::{CatalogEntry, entry};
+use crate::{
+    cluster::{
+        self, Cluster, Health,
+        skew::{self, KubeVersion},
+        window::{self, Window},
+    },
+    command::{ClusterUpgrade, FleetAdvance, FleetSet, WaveMember},
+    context::{Abort, CommandResult, Context, check_revision, done_to, refuse},
+    event::{EventDraft, Verdict},
+    id::{ClusterId, NodeGroupId, OperationId, TemplateId},
+    nodegroup::{self, NodeGroup},
+    operation,
+    outcome::Class,
+    record::{self, Index},
+    tables::{Fault, View},
+    template,
+};
+
+/// The greatest value of each of the [`Limits`].
+pub const MAX_LIMIT: u32 = 200;
+
+/// The operator's limits of a fleet upgrade.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct Limits {
+    /// The size of a wave until more upgrades than this have succeeded.
+    #[prost(uint32, tag = "1")]
+    pub first_wave: u32,
+    /// The size of the largest wave.
+    #[prost(uint32, tag = "2")]
+    pub max_wave: u32,
+    /// The number of failed upgrades that does not halt it yet.
+    #[prost(uint32, tag = "3")]
+    pub max_failures: u32,
+}
+
+/// The progress of a fleet upgrade since it was last started.
+#[derive(Clone, PartialEq, Message)]
+pub struct Fleet {
+    /// Its state.
+    #[prost(enumeration = "State", tag = "1")]
+    pub state: i32,
+    /// Its limits.
+    #[prost(message, required, tag = "2")]
+    pub limits: Limits,
+    /// The ID behind the successor's image.
+    #[prost(string, optional, tag = "3")]
+    pub resolved_image: Option<String>,
+    /// The successor's version of Kubernetes.
+    #[prost(string, tag = "4")]
+    pub kube_version: String,
+    /// The number of waves that have started.
+    #[prost(uint32, tag = "5")]
+    pub waves: u32,
+    /// The upgrades that have not been counted yet.
+    #[prost(message, repeated, tag = "6")]
+    pub wave: Vec<WaveMember>,
+    /// The number of clusters whose masters and default workers it has upgraded.
+    #[prost(uint32, tag = "7")]
+    pub succeeded: u32,
+    /// The upgrades that have failed.
+    #[prost(message, repeated, tag = "8")]
+    pub failed: Vec<WaveMember>,
+}
+
+/// The state of a fleet upgrade.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum State {
+    /// It starts waves whenever clusters are due.
+    Running = 0,
+    /// Too many upgrades have failed.
+    Halted = 1,
+    /// An operator has stopped it.
+    Stopped = 2,
+}
+
+impl State {
+    /// Returns the name used in the API.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Running => "RUNNING",
+            Self::Halted => "HALTED",
+            Self::Stopped => "STOPPED",
+        }
+    }
+}
+
+impl Fleet {
+    /// The most upgrades of the next wave.
+    pub fn wave_size(&self) -> usize {
+        self.succeeded.max(self.limits.first_wave).min(self.limits.max_wave) as usize
+    }
+
+    /// Whether an upgrade of the current wave has ended and is not counted yet.
+    pub fn has_results(&self, view: &(impl View + ?Sized)) -> Result<bool, Fault> {
+        let mut counted = self.clone();
+        counted.count(view)?;
+        Ok(counted != *self)
+    }
+
+    fn count(&mut self, view: &(impl View + ?Sized)) -> Result<(), Fault> {
+        for member in std::mem::take(&mut self.wave) {
+            // An operation that has been pruned from the history leaves no evidence of success.
+            let Some(operation) = operation::query::by_id(view, member.operation)? else {
+                self.failed.push(member);
+                continue;
+            };
+            let group = operation.group.map(|id| nodegroup::query::by_id(view, id)).transpose()?.flatten();
+            match operation.state() {
+                operation::State::Open => self.wave.push(member),
+                operation::State::Succeeded if group.is_some_and(|group| group.is_default) => {
+                    self.succeeded = self.succeeded.saturating_add(1)
+                }
+                operation::State::Failed | operation::State::Unknown => self.failed.push(member),
+                // A cancellation or a deletion is the tenant's decision, and says nothing about the template.
+                operation::State::Succeeded | operation::State::Cancelled | operation::State::Superseded => {}
+            }
+        }
+        if self.state() == State::Running && self.failed.len() > self.limits.max_failures as usize {
+            self.set_state(State::Halted);
+        }
+        Ok(())
+    }
+}
+
+/// The place of one cluster in a fleet upgrade.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Eligibility {
+    /// Its default groups, or else this additional group, may be upgraded now.
+    Due(Option<NodeGroupId>),
+    /// It needs an upgrade, but must not get one now.
+    Waiting(&'static str),
+    /// It needs none.
+    Done,
+}
+
+/// Returns the IDs of the clusters that have the entry's template or its successor.
+pub fn clusters(view: &(impl View + ?Sized), entry: &CatalogEntry) -> Result<Vec<ClusterId>, Fault> {
+    let mut ids = std::collections::BTreeSet::new();
+    for template in entry.successor.into_iter().chain([entry.template]) {
+        let keys = record::keys_by::<Cluster>(view, Index::ClusterByTemplate, template.bytes(), 16, usize::MAX)?;
+        ids.extend(keys.iter().filter_map(|key| uuid::Uuid::from_slice(key).ok()).map(ClusterId::new));
+    }
+    Ok(Vec::from_iter(ids))
+}
+
+/// Decides whether a cluster may be upgraded at this Unix time. Additional groups with the template's image follow one at a time.
+pub fn eligibility(view: &(impl View + ?Sized), entry: &CatalogEntry, cluster: &Cluster, wall_ms: u64) -> Result<Eligibility, Fault> {
+    let image =
+        |id: Option<TemplateId>| Ok(id.map(|id| template::query::by_id(view, id)).transpose()?.flatten().map(|found| found.spec.image_id));
+    let (old, new): (Option<String>, Option<String>) = (image(Some(entry.template))?, image(entry.successor)?);
+    let mut groups = nodegroup::query::of_cluster(view, cluster.id)?;
+    groups.retain(|group| !group.is_default && !group.leaves());
+    let lags = |group: &&NodeGroup| group.image_id == old && old != new;
+    let group = match groups.iter().find(lags) {
+        _ if cluster.template_id == entry.template => None,
+        Some(group) if Some(cluster.template_id) == entry.successor => Some(group.id),
+        _ => return Ok(Eligibility::Done),
+    };
+    let observed = cluster.observed.as_ref();
+    let running = observed.and_then(|observed| KubeVersion::parse(observed.coe_version.as_deref()?));
+    let target = entry.fleet.as_ref().and_then(|fleet| KubeVersion::parse(&fleet.kube_version));
+    Ok(Eligibility::Waiting(match cluster.wanted.labels.get(window::LABEL).and_then(|text| Window::parse(text)) {
+        None => "has no maintenance window",
+        Some(_) if cluster.status().in_progress() => "has an operation in progress",
+        Some(_) if cluster.status().failed() => "has a failed operation",
+        Some(_) if observed.and_then(|observed| observed.health) != Some(Health::Healthy.into()) => "is not healthy",
+        Some(_) if running.zip(target).is_none_or(|(from, to)| skew::check_upgrade(from, to).is_err()) => "runs an unsuitable version",
+        Some(_) if group.is_none() && groups.iter().any(|group| group.image_id != old) => "has a node group with another image",
+        Some(window) if !window.admits(wall_ms) => "is outside its window",
+        Some(_) => return Ok(Eligibility::Due(group)),
+    }))
+}
+
+fn find(context: &Context<'_>, template: TemplateId, revision: u64) -> Result<(CatalogEntry, TemplateId), Abort> {
+    let Some((successor, entry)) = entry(context.tables, template)?.and_then(|entry| Some((entry.successor?, entry))) else {
+        return refuse(Class::Conflict, "successor-missing", format!("the version catalog names no successor of template {template}"));
+    };
+    check_revision(revision, entry.revision)?;
+    Ok((entry, successor))
+}
+
+fn store(context: &mut Context<'_>, previous: &CatalogEntry, fleet: Fleet) -> CommandResult {
+    if previous.fleet.as_ref().is_none_or(|before| (before.state, before.waves) != (fleet.state, fleet.waves)) {
+        let detail =
+            format!("{}: {} waves, {} succeeded, {} failed", fleet.state().word(), fleet.waves, fleet.succeeded, fleet.failed.len());
+        let verdict = if fleet.state() == State::Halted { Verdict::Failure } else { Verdict::Success };
+        context.event(EventDraft::operators("fleet", previous.template.to_string(), "updated").detail(detail).verdict(verdict));
+    }
+    record::replace(context.tables, Some(previous), &CatalogEntry { revision: context.index, fleet: Some(fleet), ..previous.clone() });
+    done_to(previous.template.bytes(), context.index)
+}
+
+/// Stops a fleet upgrade, or starts it again with the smallest wave.
+pub(crate) fn set(context: &mut Context<'_>, command: FleetSet) -> CommandResult {
+    let FleetSet { template, expected_revision, limits, resolved_image, kube_version } = command;
+    let (entry, successor) = find(context, template, expected_revision)?;
+    let fleet = match (limits, entry.fleet.clone()) {
+        (None, None) => return refuse(Class::Missing, "fleet-missing", format!("template {template} has no fleet upgrade")),
+        (None, Some(fleet)) => Fleet { state: State::Stopped.into(), ..fleet },
+        (Some(_), Some(fleet)) if !fleet.wave.is_empty() => {
+            return refuse(Class::Conflict, "wave-running", "a wave is still running; try again when it has ended");
+        }
+        (Some(limits), _)
+            if limits.first_wave == 0 || limits.first_wave > limits.max_wave || limits.max_wave.max(limits.max_failures) > MAX_LIMIT =>
+        {
+            return refuse(
+                Class::Invalid,
+                "limits-invalid",
+                format!("first_wave must be from 1 to max_wave, and no limit above {MAX_LIMIT}"),
+            );
+        }
+        (Some(limits), _) => {
+            super::apply::ensure_not_expired(context, successor)?;
+            Fleet { limits, resolved_image, kube_version, ..Fleet::default() }
+        }
+    };
+    store(context, &entry, fleet)
+}
+
+pub(crate) fn advance(context: &mut Context<'_>, command: &FleetAdvance) -> CommandResult {
+    let (entry, successor) = find(context, command.template, command.expected_revision)?;
+    let Some(mut fleet) = entry.fleet.clone() else { return done_to(entry.template.bytes(), entry.revision) };
+    fleet.count(context.tables)?;
+    if fleet.state() == State::Running && fleet.wave.is_empty() {
+        for candidate in &command.candidates {
+            if fleet.wave.len() < fleet.wave_size() && start(context, (&entry, successor), candidate.cluster, candidate.operation)? {
+                fleet.wave.push(*candidate);
+            }
+        }
+        fleet.waves = fleet.waves.saturating_add((!fleet.wave.is_empty()).into());
+    }
+    store(context, &entry, fleet)
+}
+
+/// Returns whether the cluster was due, and its upgrade has started.
+fn start(
+    context: &mut Context<'_>,
+    (entry, template): (&CatalogEntry, TemplateId),
+    id: ClusterId,
+    operation: OperationId,
+) -> Result<bool, Fault> {
+    let Some(cluster) = cluster::query::by_id(context.tables, id)? else { return Ok(false) };
+    let Eligibility::Due(group) = eligibility(context.tables, entry, &cluster, context.wall_ms)? else { return Ok(false) };
+    let resolved_image = match group {
+        // An additional group follows the masters to the very image that they run.
+        Some(_) => cluster.resolved.and_then(|ids| ids.image),
+        None => entry.fleet.as_ref().and_then(|fleet| fleet.resolved_image.clone()),
+    };
+    let command = ClusterUpgrade { id, template, group, max_batch_size: 1, operation, resolved_image, ..ClusterUpgrade::default() };
+    match cluster::upgrade::upgrade(context, &command) {
+        Err(Abort::Fault(fault)) => Err(fault),
+        result => Ok(result.is_ok()),
+    }
+}

@@ -1,0 +1,32 @@
+//! Invariants of snapshots and of the version catalog.
+
+use crate::{
+    catalog::CatalogEntry,
+    cluster::Cluster,
+    record,
+    snapshot::{Snapshot, State},
+    tables::{Fault, View},
+    template::Template,
+};
+
+pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {
+    for snapshot in record::all::<Snapshot>(view)? {
+        if !record::exists::<Cluster>(view, snapshot.cluster.bytes())? {
+            violations.push(format!("snapshot {} has outlived its cluster", snapshot.id));
+        }
+        if snapshot.state() == State::Ready && snapshot.contents.is_none() {
+            violations.push(format!("snapshot {} is ready without contents", snapshot.id));
+        }
+    }
+    for entry in record::all::<CatalogEntry>(view)? {
+        for template in entry.successor.into_iter().chain([entry.template]) {
+            if !record::exists::<Template>(view, template.bytes())? {
+                violations.push(format!("the catalog names template {template}, which is gone"));
+            }
+        }
+        if entry.fleet.is_some_and(|fleet| entry.successor.is_none() || fleet.wave.len() > fleet.limits.max_wave as usize) {
+            violations.push(format!("the fleet upgrade of template {} has no target, or a wave above its limit", entry.template));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,138 @@
+//! Requests for snapshots, the reports of owners, and retention.
+//!
+//! Only a snapshot that has succeeded displaces an older one that has, so a broken cluster never loses its last good ones.
+
+use super::{MAX_RETENTION, RETENTION, Snapshot, State, Trigger, by_id, has_etcd, of_cluster};
+use crate::{
+    cluster::{self, Cluster, update::visible},
+    command::{SnapshotCreate, SnapshotDelete, SnapshotProgress, SnapshotReport},
+    context::{Abort, CommandResult, Context, done_to, refuse},
+    event::{EventDraft, Verdict},
+    id::{ClusterId, SnapshotId},
+    operation,
+    outcome::Class,
+    ownership, record,
+    tables::Fault,
+};
+
+/// The most snapshots that users may keep of one cluster.
+const MAX_MANUAL: usize = 20;
+/// The most records of one cluster, including those whose objects cannot be deleted.
+const MAX_RECORDS: usize = 200;
+const DEFAULT_RETENTION: u32 = 7;
+/// The number of snapshots before changes of masters, and of failed automatic ones, that are kept.
+const KEPT: u32 = 3;
+
+/// Returns a snapshot, or refuses.
+pub(crate) fn find(context: &Context<'_>, cluster: ClusterId, id: SnapshotId) -> Result<Snapshot, Abort> {
+    by_id(context.tables, cluster, id)?
+        .map_or_else(|| refuse(Class::Missing, "snapshot-missing", format!("snapshot {id} could not be found")), Ok)
+}
+
+fn event(cluster: &Cluster, snapshot: &Snapshot, action: &'static str, verdict: Verdict) -> EventDraft {
+    let draft = EventDraft::cluster(cluster, action).detail(snapshot.trigger().word()).verdict(verdict).because(snapshot.error.as_deref());
+    EventDraft { object: "snapshot", id: snapshot.id.to_string(), ..draft }
+}
+
+pub(crate) fn create(context: &mut Context<'_>, command: &SnapshotCreate) -> CommandResult {
+    let (cluster, id) = (visible(context, command.cluster)?, command.snapshot);
+    let snapshots = of_cluster(context.tables, cluster.id)?;
+    if snapshots.iter().any(|snapshot| snapshot.id == id) {
+        return done_to(id.bytes(), context.index);
+    }
+    if !has_etcd(cluster.status()) {
+        return refuse(Class::Conflict, "cluster-not-running", format!("a cluster that is {} has no etcd", cluster.status().word()));
+    }
+    let manual = snapshots.iter().filter(|snapshot| snapshot.trigger() == Trigger::Manual && snapshot.state() != State::Deleting);
+    if command.trigger() == Trigger::Manual && manual.count() >= MAX_MANUAL {
+        return refuse(
+            Class::Conflict,
+            "too-many-snapshots",
+            format!("a cluster can have {MAX_MANUAL} manual snapshots; delete one first"),
+        );
+    }
+    if snapshots.len() >= MAX_RECORDS {
+        return refuse(Class::Conflict, "too-many-snapshots", "too many of the cluster's snapshots are still being deleted");
+    }
+    let (serial, requested_ms, created_ms) = (context.index, context.at_ms, context.wall_ms);
+    let snapshot = Snapshot { cluster: cluster.id, id, serial, trigger: command.trigger, requested_ms, created_ms, ..Snapshot::default() };
+    record::replace(context.tables, None, &snapshot);
+    context.event(event(&cluster, &snapshot, "created", Verdict::Pending));
+    done_to(id.bytes(), context.index)
+}
+
+/// Returns the snapshot that the cluster is being restored from.
+fn in_use(context: &Context<'_>, cluster: &Cluster) -> Result<Option<SnapshotId>, Fault> {
+    let running = cluster.operation.map(|id| operation::query::by_id(context.tables, id)).transpose()?;
+    Ok(running.flatten().and_then(|operation| operation.snapshot))
+}
+
+fn mark_deleting(context: &mut Context<'_>, snapshot: &Snapshot) {
+    record::replace(context.tables, Some(snapshot), &Snapshot { state: State::Deleting.into(), error: None, ..snapshot.clone() });
+}
+
+pub(crate) fn delete(context: &mut Context<'_>, command: &SnapshotDelete) -> CommandResult {
+    let cluster = visible(context, command.cluster)?;
+    let snapshot = find(context, cluster.id, command.snapshot)?;
+    if in_use(context, &cluster)? == Some(snapshot.id) {
+        return refuse(Class::Conflict, "snapshot-in-use", format!("the cluster is being restored from snapshot {}", snapshot.id));
+    }
+    mark_deleting(context, &snapshot);
+    context.event(event(&cluster, &snapshot, "deleting", Verdict::Pending));
+    done_to(snapshot.id.bytes(), context.index)
+}
+
+/// Marks the snapshots of a cluster that is being deleted. Their key ends with the cluster.
+pub(crate) fn delete_all(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
+    of_cluster(context.tables, cluster)?.iter().for_each(|snapshot| mark_deleting(context, snapshot));
+    Ok(())
+}
+
+/// Removes the records that a forced deletion has left.
+pub(crate) fn forget(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
+    of_cluster(context.tables, cluster)?.iter().for_each(|snapshot| record::delete(context.tables, snapshot));
+    Ok(())
+}
+
+pub(crate) fn report(context: &mut Context<'_>, command: SnapshotReport) -> CommandResult {
+    ownership::apply::ensure_current(context.tables, command.cluster, command.epoch)?;
+    let previous = find(context, command.cluster, command.snapshot)?;
+    let cluster = cluster::query::by_id(context.tables, command.cluster)?.unwrap_or_default();
+    let (mut snapshot, progress) = (previous.clone(), Some(command.progress()).filter(|_| command.attempts == previous.attempts));
+    match (progress, previous.state()) {
+        (Some(SnapshotProgress::Beginning), State::Creating) => {
+            (snapshot.attempts, snapshot.created_ms) = (previous.attempts.saturating_add(1), context.wall_ms);
+        }
+        (Some(SnapshotProgress::Stored), State::Creating) if command.contents.is_some() => {
+            (snapshot.state, snapshot.contents) = (State::Ready.into(), command.contents);
+            context.event(event(&cluster, &snapshot, "stored", Verdict::Success).epoch(command.epoch));
+        }
+        (Some(SnapshotProgress::Failed), State::Creating) => {
+            (snapshot.state, snapshot.error) = (State::Failed.into(), command.error);
+            context.event(event(&cluster, &snapshot, "failed", Verdict::Failure).epoch(command.epoch));
+        }
+        (Some(SnapshotProgress::Failed), State::Deleting) => snapshot.error = command.error,
+        (Some(SnapshotProgress::Deleted), State::Deleting) => {
+            record::delete(context.tables, &previous);
+            context.event(event(&cluster, &previous, "deleted", Verdict::Success).epoch(command.epoch));
+            return done_to(previous.id.bytes(), context.index);
+        }
+        _ => return refuse(Class::Conflict, "snapshot-changed", format!("snapshot {} has changed since it was read", previous.id)),
+    }
+    record::replace(context.tables, Some(&previous), &snapshot);
+    if snapshot.state != previous.state && snapshot.trigger() != Trigger::Manual {
+        prune(context, &cluster, &snapshot)?;
+    }
+    done_to(snapshot.id.bytes(), context.index)
+}
+
+/// Marks the oldest snapshots with the trigger and the state of `newest`, beyond their retention.
+fn prune(context: &mut Context<'_>, cluster: &Cluster, newest: &Snapshot) -> Result<(), Fault> {
+    let retention = cluster.wanted.labels.get(RETENTION).and_then(|text| text.trim().parse().ok()).unwrap_or(DEFAULT_RETENTION);
+    let kept =
+        if (newest.trigger(), newest.state()) == (Trigger::Schedule, State::Ready) { retention.clamp(1, MAX_RETENTION) } else { KEPT };
+    let (snapshots, in_use) = (of_cluster(context.tables, cluster.id)?, in_use(context, cluster)?);
+    let alike = snapshots.iter().filter(|snapshot| (snapshot.trigger, snapshot.state) == (newest.trigger, newest.state));
+    alike.skip(kept as usize).filter(|snapshot| Some(snapshot.id) != in_use).for_each(|snapshot| mark_deleting(context, snapshot));
+    Ok(())
+}
