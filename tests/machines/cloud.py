@@ -52,8 +52,11 @@ def eventually(what: str, check: Callable[[], T | None], timeout_s: float = 300)
     raise AssertionError(f"timed out waiting for {what}{last}")
 
 
-def configure_members(with_openstack: bool, catalog: Path | None = None) -> None:
-    """Restarts the members. The driver `openstack` gets the account of `heat`, and so becomes the default for Kubernetes."""
+def configure_members(with_openstack: bool, catalog: Path | None = None, settings: str = "") -> None:
+    """Restarts the members. The driver `openstack` gets the account of `heat`, and so becomes the default for Kubernetes.
+
+    `settings` are further lines of its section.
+    """
     path = MEMBERS / "jeroboam.toml"
     config = path.read_text().partition("[drivers.openstack]\n")[0]
     if catalog and "addon_catalog" not in config:
@@ -61,7 +64,7 @@ def configure_members(with_openstack: bool, catalog: Path | None = None) -> None
     if with_openstack:
         account = config.partition("[drivers.heat]\n")[2].replace("tenant_projects = true\n", "")
         certificate = MEMBERS / "api.crt"
-        config += f'[drivers.openstack]\n{account}api_url = "https://{OUTSIDE}:9512"\nnode_ca_file = "{certificate}"\n'
+        config += f'[drivers.openstack]\n{account}api_url = "https://{OUTSIDE}:9512"\nnode_ca_file = "{certificate}"\n{settings}'
         config += f'[autoscaler]\nadvertise = "{OUTSIDE}:9514"\ntls_certificate = "{certificate}"\ntls_key = "{certificate}.key"\n'
     path.write_text(config)
     WORK.mkdir(parents=True, exist_ok=True)
@@ -79,11 +82,11 @@ class Tenant:
     def cli(self, *arguments: str) -> str:
         return run("openstack", "--os-cloud", self.name, "--os-username", self.username, *arguments)
 
-    def magnum(self, method: str, path: str, body: Json | None = None) -> Any:
+    def magnum(self, method: str, path: str, body: object = None, dry_run: bool = False) -> Any:
         """A read is repeated, because a member may just have been killed."""
         url = (self.endpoint or self.api.session.get_endpoint(service_type="container-infra", interface="public")) + path
         retries = 8 if method == "GET" else 0
-        headers = {"OpenStack-API-Version": "container-infra latest"}
+        headers = {"OpenStack-API-Version": "container-infra latest"} | ({"Jeroboam-Dry-Run": "true"} if dry_run else {})
         response = self.api.session.request(
             url, method, json=body, headers=headers, connect_retries=retries, status_code_retries=retries, retriable_status_codes=[502, 503]
         )

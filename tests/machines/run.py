@@ -18,9 +18,11 @@ from pathlib import Path
 import accidents
 import addons
 import autoscaler
+import maintenance
 import registry
 import released
 from cloud import HEAT, KILLS, OUTSIDE, ROOT, WORK, Cluster, Tenant, configure_members, etcd_members, eventually, log, machines, run
+from services import start_s3
 from workloads import Availability, deploy_web, fetch, pod, start
 
 demo, other, admin = Tenant("demo"), Tenant("other"), Tenant("admin")
@@ -31,7 +33,7 @@ STEPS: dict[str, Callable[[], None]] = {}
 # The steps about stacks, the autoscaler's provider for them, other COEs or images without kubeadm.
 HEAT_ONLY = {"stack_check", "autoscale", "swarm", "host_programs", "released_stack"}
 REAL_ADD_ONS = {function.__name__ for function in addons.STEPS}
-OPENSTACK_ONLY = {"drift", "interrupted_rotation", *REAL_ADD_ONS}
+OPENSTACK_ONLY = {"drift", "interrupted_rotation", *REAL_ADD_ONS, *(function.__name__ for function in maintenance.STEPS)}
 
 
 def step(function: Callable[[], None]) -> Callable[[], None]:
@@ -90,7 +92,7 @@ def prepare() -> None:
     run("helm", "repo", "index", str(files))
     # An add-on that calls the cloud gives the masters the trust, which the autoscaler's replay uses.
     (WORK / "catalog.yaml").write_text(catalog.replace("  hello:\n", "  hello:\n    cloud_config: true\n"))
-    configure_members(with_openstack=not HEAT, catalog=WORK / "catalog.yaml")
+    configure_members(with_openstack=not HEAT, catalog=WORK / "catalog.yaml", settings="" if HEAT else start_s3())
     (WORK / "inventory.json").write_text(json.dumps(sorted(inventory())))
 
 
@@ -443,7 +445,7 @@ def released_stack() -> None:
     released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
 
 
-for further in [*accidents.STEPS, *addons.STEPS]:
+for further in [*accidents.STEPS, *maintenance.STEPS, *addons.STEPS]:
     step(further)
 
 

@@ -118,6 +118,11 @@ fn install() -> Result<()> {
     install::debian(&["mmdebstrap", "runc", "iproute2", "iptables", "haproxy", "openssl", "procps", "systemd"])?;
     openstack::install()?;
     install::python("machines/client", CLIENT)?;
+    // The S3 server and the OIDC provider of `tests/machines/services.py`.
+    install::conda("machines/programs/s3", &["minio-server"])?;
+    let (provider, arguments) = (cache("machines/programs/oidc"), ["install", "--download-only", "--reinstall", "--no-install-recommends"]);
+    let packages = ["glewlwyd", "glewlwyd-common", "dbconfig-no-thanks"];
+    install::once(&provider, "glewlwyd", || install::unpack(&provider, "bookworm", &[&arguments[..], &packages].concat()))?;
     // Running servers use the images.
     if !namespace::exists() {
         images::build_all()?;

@@ -37,7 +37,9 @@ pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
         "pause" => config["Entrypoint"] = json!(["/bin/sleep", "2147483647"]),
         "etcd" => {
             wrap(programs::etcd()? + "/usr/bin/etcd")?;
-            files::copy(&(programs::etcd()? + "/usr/bin/etcdctl"), &bin)?;
+            for tool in ["etcdctl", "etcdutl"] {
+                files::copy(&format!("{}/usr/bin/{tool}", programs::etcd()?), &bin)?;
+            }
         }
         "coredns" => {
             wrap(programs::tools()? + "/bin/coredns")?;
