@@ -226,11 +226,11 @@ mod tests {
         let announced = ["heat", "openstack"].map(str::to_owned);
         let unnamed = TemplateSpec { coe: "kubernetes".to_owned(), ..TemplateSpec::default() };
         let named = TemplateSpec { driver: Some("openstack".to_owned()), ..unnamed.clone() };
-        assert_eq!(select(&unnamed, &settings, &announced, 12).ok(), Some("heat"));
-        assert_eq!(select(&unnamed, &settings, &announced, 13).ok(), Some("openstack"));
+        assert_eq!(select(&unnamed, &settings, &announced, 13).ok(), Some("heat"));
+        assert_eq!(select(&unnamed, &settings, &announced, 14).ok(), Some("openstack"));
         for (template, announced) in [(&named, &announced[..]), (&unnamed, &announced[1..])] {
-            let error = select(template, &settings, announced, 12).unwrap_err();
-            assert!(format!("{error:?}").contains("needs cluster version 13"), "{error:?}");
+            let error = select(template, &settings, announced, 13).unwrap_err();
+            assert!(format!("{error:?}").contains("needs cluster version 14"), "{error:?}");
         }
     }
 
