@@ -3,6 +3,8 @@
 //! As in the real services, actions end later, names are not unique, only an available volume can be attached or deleted, and an unknown
 //! type or an exhausted quota is reported at once.
 
+use std::collections::HashSet;
+
 use serde_json::{Value, json};
 
 use super::{
@@ -43,9 +45,13 @@ impl Cloud {
     /// Ends the actions that are due, and detaches the volumes of deleted servers.
     pub(super) fn settle_volumes(&mut self) {
         let (mut volumes, now) = (std::mem::take(self.resources.all("volumes")), self.pace.now);
-        for volume in &mut volumes {
+        // This runs before each request, also with thousands of servers.
+        let servers = if volumes.is_empty() { HashSet::new() } else { self.server_ids() };
+        let orphaned = Vec::from_iter(
+            volumes.iter().map(|volume| volume["attachments"][0]["server_id"].as_str().is_some_and(|id| !servers.contains(id))),
+        );
+        for (volume, is_orphaned) in volumes.iter_mut().zip(orphaned) {
             let id = text(volume, "id").to_owned();
-            let is_orphaned = volume["attachments"][0]["server_id"].as_str().is_some_and(|server| self.server(server).is_none());
             let ended = self.volume_actions.get(&id).filter(|action| action.due <= now).map(|action| action.result);
             let Some(status) = is_orphaned.then_some("available").or(ended) else { continue };
             self.volume_actions.remove(&id);

@@ -2,6 +2,8 @@
 //!
 //! A deleted server disappears from Nova at once, and stays in its stack until an update removes it.
 
+use std::collections::HashSet;
+
 use serde_json::{Value, json};
 
 use super::{Cloud, CloudRequest, Server, Service::Nova, Stack, response::Reply, text};
@@ -18,6 +20,11 @@ impl Cloud {
     fn servers_of_stacks(&self) -> impl Iterator<Item = (&Stack, &Server)> {
         let all = self.stacks.values().flat_map(|stack| stack.masters().chain(stack.minions()).map(move |server| (stack, server)));
         all.filter(|(_, server)| !self.deleted_servers.contains(&server.id))
+    }
+
+    pub(super) fn server_ids(&self) -> HashSet<&str> {
+        let own = self.resources.list("servers").iter().map(|server| text(server, "id"));
+        self.servers_of_stacks().map(|(_, server)| server.id.as_str()).chain(own).collect()
     }
 
     pub(super) fn server(&self, id: &str) -> Option<Value> {
