@@ -199,10 +199,11 @@ impl Group {
 
     async fn enlist(&mut self, number: u64, member: Member, disk: SimDisk) {
         let handle = member.handle();
-        let registry = self.separate.get(&number).unwrap_or(&self.outside).registry();
+        let backend = self.separate.get(&number).unwrap_or(&self.outside);
+        let (registry, keyring) = (backend.registry(), backend.world(|world| world.cloud.as_ref().map(|cloud| cloud.keyring.clone())));
         registry.refresh_engine_ids().await;
-        let drivers = registry.names().into_iter().filter(|name| name.starts_with("local") || name == "fleet").collect();
-        let conductor = Conductor::new(handle.clone(), registry, Settings::default(), self.rng.clone());
+        let drivers = registry.names().into_iter().filter(|name| name.starts_with("local") || name == "openstack").collect();
+        let conductor = Conductor::new(handle.clone(), registry, Settings { keyring, ..Settings::default() }, self.rng.clone());
         let conductor = conductor.with_sinks(self.receiver.sinks(number));
         handle.serve(self.ways.under(conductor.answers()));
         let (stop, tunnels) = (CancellationToken::new(), conductor.tunnels());

@@ -77,6 +77,8 @@ pub(crate) struct World {
     sick: bool,
     /// The servers of the clusters that have node groups.
     pub(crate) fleets: BTreeMap<ClusterId, Fleet>,
+    /// Enables the driver `openstack`.
+    pub(crate) cloud: Option<Arc<fleet::cloud::Cloud>>,
     /// Nodes that the engine reports as down.
     pub(crate) reported_down: Vec<String>,
     /// The client certificate last presented to each cluster's engine.
@@ -105,7 +107,8 @@ pub(crate) struct ScriptedBackend {
 
 impl ScriptedBackend {
     pub(crate) fn registry(&self) -> Registry {
-        let mut registry = Registry::new().with_provisioner("local", Arc::new(self.clone()));
+        let registry = self.world(|world| world.cloud.as_ref().map_or_else(Registry::new, |cloud| cloud.registry()));
+        let mut registry = registry.with_provisioner("local", Arc::new(self.clone()));
         for profile in [fleet::INSTANT, fleet::RACKS, fleet::KUBERNETES] {
             registry = registry.with_provisioner(profile.driver, Arc::new(FleetProvisioner { backend: self.clone(), profile }));
         }
@@ -423,7 +426,7 @@ impl ScriptedBackend {
 impl Connector for ScriptedBackend {
     fn connect(&self, cluster: &DesiredCluster, _provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         self.world(|world| world.shown.insert(cluster.id, cluster.access.clone()));
-        if cluster.driver == fleet::KUBERNETES.driver {
+        if [fleet::KUBERNETES.driver, drivers::native::NAME].contains(&cluster.driver.as_str()) {
             return Ok(Arc::new(FleetEngine { backend: self.clone(), cluster: cluster.id }));
         }
         Ok(Arc::new(self.clone()))

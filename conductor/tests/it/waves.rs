@@ -1,4 +1,4 @@
-//! A fleet upgrade on three members whose leaders die. `JEROBOAM_FLEET` sets the number of clusters.
+//! A fleet upgrade on the fake cloud, by three members whose leaders die. `JEROBOAM_FLEET` sets the number of clusters.
 
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 
@@ -14,10 +14,12 @@ use model::{
     operation::{self, Kind, Operation},
     template::TemplateSpec,
 };
-use tokio::time::sleep;
 use uuid::Uuid;
 
-use crate::{fleet::BROKEN, group::Group};
+use crate::{
+    fleet::{BROKEN, cloud::Region},
+    group::Group,
+};
 
 /// The clock starts on a Tuesday at 22:13, inside the first window. Four hours later the second is open, and the third never is.
 const WINDOWS: [&str; 10] = [FIRST, FIRST, FIRST, FIRST, FIRST, SECOND, SECOND, SECOND, "Sat 00:00-24:00", ""];
@@ -44,20 +46,20 @@ async fn start(group: &Group, successor: TemplateId, limits: Limits) {
 }
 
 /// Kills the leader during every third wave, until `is_done` has held for a minute.
-async fn run_until(group: &mut Group, is_done: impl Fn(&Fleet) -> bool) -> Fleet {
+async fn run_until(region: &mut Region, is_done: impl Fn(&Fleet) -> bool) -> Fleet {
     let (mut waves, mut quiet) = (0, 0);
     for _ in 0..1000 {
-        sleep(Duration::from_secs(10)).await;
-        let fleet = group.view(|view| catalog::entry(view, OLD).unwrap().unwrap().fleet.unwrap()).await;
+        region.run(Duration::from_secs(10)).await;
+        let fleet = region.group.view(|view| catalog::entry(view, OLD).unwrap().unwrap().fleet.unwrap()).await;
         quiet = if is_done(&fleet) && fleet.wave.is_empty() { quiet + 1 } else { 0 };
         if quiet == 6 {
             return fleet;
         }
         if std::mem::replace(&mut waves, fleet.waves) != fleet.waves && waves % 3 == 1 {
-            let leader = group.leader().unwrap().0;
-            let disk = group.kill(leader).await;
-            sleep(Duration::from_secs(10)).await;
-            group.start(leader, disk).await;
+            let leader = region.group.leader().unwrap().0;
+            let disk = region.group.kill(leader).await;
+            region.run(Duration::from_secs(10)).await;
+            region.group.start(leader, disk).await;
         }
     }
     panic!("the fleet upgrade does not end");
@@ -65,48 +67,51 @@ async fn run_until(group: &mut Group, is_done: impl Fn(&Fleet) -> bool) -> Fleet
 
 #[tokio::test(start_paused = true)]
 async fn a_fleet_is_upgraded_in_waves_inside_its_windows_and_a_broken_image_stops_the_first() {
-    let (mut group, size) = (Group::new().await, std::env::var("JEROBOAM_FLEET").map_or(20, |size| size.parse::<u32>().unwrap()));
-    group.write(Command::RaiseVersion(RaiseVersion { version: model::VERSION })).await;
+    let size = std::env::var("JEROBOAM_FLEET").map_or(20, |size| size.parse::<u32>().unwrap());
+    let mut region = Region::new(&["old", BROKEN, "new"]).await;
+    region.group.write(Command::RaiseVersion(RaiseVersion { version: model::VERSION })).await;
     for (id, image) in [(OLD, "old"), (BAD, BROKEN), (NEW, "new")] {
         let spec = TemplateSpec { coe: "kubernetes".to_owned(), image_id: image.to_owned(), ..TemplateSpec::default() };
-        group.write(Command::TemplateCreate(TemplateCreate { id, spec })).await;
+        region.group.write(Command::TemplateCreate(TemplateCreate { id, spec })).await;
     }
     for window in WINDOWS.iter().cycle().take(size as usize) {
-        let mut create = group.rng.creation("fleet", OLD);
-        create.spec.labels =
-            [(LABEL, *window), ("node_ready_timeout", "60")].map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        group.write(Command::ClusterCreate(create)).await;
+        let mut create = region.creation(OLD);
+        create.spec.labels.insert(LABEL.to_owned(), (*window).to_owned());
+        region.group.write(Command::ClusterCreate(create)).await;
     }
     let is_healthy = |cluster: &Cluster| cluster.observed.as_ref().is_some_and(|seen| seen.health() == Health::Healthy);
     for attempt in 0.. {
-        if clusters(&group).await.iter().all(|cluster| is_healthy(cluster) && !cluster.status().in_progress()) {
+        let Some(late) = clusters(&region.group).await.into_iter().find(|cluster| !is_healthy(cluster) || cluster.status().in_progress())
+        else {
             break;
-        }
-        assert!(attempt < 60, "the clusters are not created");
-        sleep(Duration::from_secs(10)).await;
+        };
+        assert!(attempt < 60, "{late:?}");
+        region.run(Duration::from_secs(10)).await;
     }
 
     let limits = Limits { first_wave: 2, max_wave: size / 5, max_failures: 0 };
-    start(&group, BAD, limits).await;
-    let halted = run_until(&mut group, |fleet| fleet.state() == State::Halted).await;
+    start(&region.group, BAD, limits).await;
+    let halted = run_until(&mut region, |fleet| fleet.state() == State::Halted).await;
     assert_eq!((halted.waves, halted.succeeded, halted.failed.len()), (1, 0, 2));
 
     // The two that have failed are their tenants' to repair.
-    start(&group, NEW, limits).await;
-    run_until(&mut group, |fleet| fleet.succeeded == size / 2 - 2).await;
-    group.clock.0.store(FOUR_HOURS_MS, Ordering::Relaxed);
-    let fleet = run_until(&mut group, |fleet| fleet.succeeded == size * 8 / 10 - 2).await;
+    start(&region.group, NEW, limits).await;
+    run_until(&mut region, |fleet| fleet.succeeded == size / 2 - 2).await;
+    region.group.clock.0.store(FOUR_HOURS_MS, Ordering::Relaxed);
+    let fleet = run_until(&mut region, |fleet| fleet.succeeded == size * 8 / 10 - 2).await;
     assert_eq!((fleet.state(), fleet.failed.len()), (State::Running, 0));
+    // Each cluster has one master and one worker, and the broken image has reached only two masters.
+    assert_eq!(["old", BROKEN, "new"].map(|image| region.servers(image)), [2 * (size - fleet.succeeded) - 2, 2, 2 * fleet.succeeded]);
 
     // The upgrades of a wave are accepted by one entry.
     let mut waves = BTreeMap::<u64, Vec<Operation>>::new();
-    for cluster in clusters(&group).await {
-        let (upgrades, offset_ms) = (upgrades(&group, &cluster).await, [(FIRST, 0), (SECOND, FOUR_HOURS_MS)]);
+    for cluster in clusters(&region.group).await {
+        let (upgrades, offset_ms) = (upgrades(&region.group, &cluster).await, [(FIRST, 0), (SECOND, FOUR_HOURS_MS)]);
         let due =
             offset_ms.iter().filter(|(window, _)| cluster.wanted.labels[LABEL] == *window).map(|(_, ms)| Some(1_700_000_000_000 + ms));
         assert_eq!(Vec::from_iter(upgrades.iter().map(|upgrade| upgrade.accepted_wall_ms)), Vec::from_iter(due), "{:?}", cluster.wanted);
         for upgrade in upgrades.into_iter().filter(|upgrade| upgrade.template == Some(NEW)) {
-            assert_eq!((cluster.template_id, group.outside.fleet(cluster.id, |servers| servers.harm.clone())), (NEW, Vec::new()));
+            assert_eq!((cluster.template_id, region.outside.fleet(cluster.id, |servers| servers.harm.clone())), (NEW, Vec::new()));
             waves.entry(upgrade.accepted).or_default().push(upgrade);
         }
     }

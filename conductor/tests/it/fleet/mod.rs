@@ -3,6 +3,7 @@
 //! A [`Profile`] sets the timing and the few choices in which provisioners differ; each is registered as a driver. The fleet records every
 //! change, and every server that was taken away with its pods.
 
+pub(crate) mod cloud;
 pub(crate) mod engine;
 pub(crate) mod provisioner;
 
@@ -371,6 +372,7 @@ impl ScriptedBackend {
     pub(crate) fn fleet<T>(&self, cluster: ClusterId, work: impl FnOnce(&mut Fleet) -> T) -> T {
         self.world(|world| {
             let fleet = world.fleets.get_mut(&cluster).unwrap();
+            world.cloud.iter().for_each(|cloud| cloud.update(fleet));
             fleet.tick();
             work(fleet)
         })

@@ -1,6 +1,7 @@
 //! The driver `openstack` on the fake cloud. The crate `infrastructure` tests the cloud's faults, and `tests/machines` boots real nodes.
 
 mod changes;
+mod fake;
 mod rotation;
 mod scaling;
 mod stored;
@@ -13,7 +14,10 @@ use model::{
 };
 use serde_json::json;
 
-use self::world::{World, group, request, setting, user_data};
+use self::{
+    fake::{request, user_data},
+    world::{World, group, setting},
+};
 
 fn next() -> TemplateSpec {
     TemplateSpec { image_id: "next".to_owned(), ..TemplateSpec::default() }

@@ -7,7 +7,7 @@ use model::{
     peer::join::{JoinOutcome, JoinRequest},
 };
 
-use super::world::{World, request};
+use super::{fake::request, world::World};
 
 /// A cluster of a master and a worker, with a pending CA.
 struct Rotation {

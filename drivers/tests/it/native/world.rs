@@ -3,13 +3,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
 };
 
 use async_trait::async_trait;
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use drivers::{
-    CertificateAuthorities, DesiredCluster, Error, Mark, Progress, Provisioner, Registry, Trust, cloud,
+    CertificateAuthorities, DesiredCluster, Error, Mark, Progress, Provisioner, Registry, Trust,
     ledger::{LedgerHandle, LedgerStore},
     native::{self, NativeCapabilities},
     registry::Settings,
@@ -19,17 +17,17 @@ use model::{
     command::RowChange,
     driver::Capabilities as _,
     id::ClusterId,
-    ledger::{Inventory, LedgerRow, digest},
+    ledger::{Inventory, LedgerRow},
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup},
     peer::join::{JoinOutcome, JoinRequest, JoinResponse},
     template::TemplateSpec,
 };
-use openstack::{Credentials, Scope, User};
 use secrets::{Keyring, Secret};
 use serde_json::{Value, json};
-use testkit::backend::{Backend, cloud::PASSWORD};
+use testkit::backend::Backend;
 use uuid::Uuid;
 
+use super::fake::{request, settings};
 use crate::encrypted;
 
 #[derive(Default)]
@@ -111,34 +109,6 @@ pub(super) fn group(serial: u64, name: &str, node_count: u32) -> NodeGroup {
     let is_default = [DEFAULT_MASTER, DEFAULT_WORKER].contains(&name);
     let role = if name == DEFAULT_MASTER { "master" } else { "worker" }.to_owned();
     NodeGroup { serial, name: name.to_owned(), role, node_count, is_default, ..NodeGroup::default() }
-}
-
-fn settings(backend: &Backend) -> native::Settings {
-    let (user, scope) = (User::Id("demo".to_owned()), Scope::Project("demo".to_owned()));
-    let cloud = cloud::settings::Settings {
-        auth_url: backend.identity(),
-        region: None,
-        interface: openstack::Interface::Public,
-        credentials: Credentials::Password { user, password: openstack::Secret::new(PASSWORD), scope },
-        tenant_projects: true,
-        trust_nodes: drivers::trust::Recipients::AsNeeded,
-        authorities: None,
-        node_authorities: None,
-        poll: Duration::from_secs(1),
-        api_cidr: "127.0.0.0/8".to_owned(),
-        addons: cloud::addons::Catalog::default(),
-    };
-    let (many, boot_timeout) = (10_000.try_into().unwrap(), Duration::from_secs(60));
-    native::Settings {
-        snapshots: None,
-        tunnels: false,
-        cloud,
-        join_url: "https://api.test/v1/join".to_owned(),
-        autoscaler_address: Some("api.test:9515".to_owned()),
-        boot_timeout,
-        requests_per_second: many,
-        concurrent_requests: many,
-    }
 }
 
 impl World {
@@ -278,19 +248,6 @@ impl World {
     pub(super) fn inventory(&self) -> Inventory {
         NativeCapabilities.inventory(&self.rows()).unwrap()
     }
-}
-
-pub(super) fn user_data(server: &Value) -> String {
-    String::from_utf8(STANDARD.decode(server["user_data"].as_str().unwrap()).unwrap()).unwrap()
-}
-
-/// The request for its script that a server's node makes.
-pub(super) fn request(server: &Value) -> JoinRequest {
-    let document: Value = serde_json::from_str(user_data(server).strip_prefix("#cloud-config\n").unwrap()).unwrap();
-    let file = document["write_files"].as_array().unwrap().iter().find(|file| file["path"] == "/etc/jeroboam/join.token").unwrap();
-    let (cluster, token) = file["content"].as_str().unwrap().split_once('.').unwrap();
-    let (cluster, claim) = (Uuid::try_parse(cluster).unwrap().into(), server["id"].to_string());
-    JoinRequest { cluster, token: digest(token), claim, kubeadm_version: "v1.34.3".to_owned(), ..JoinRequest::default() }
 }
 
 /// Returns one of a script's settings.
