@@ -20,9 +20,10 @@ use crate::{Error, config, control};
 /// A cached credential with less time left is replaced.
 const MARGIN: SignedDuration = SignedDuration::from_secs(5);
 
-/// Prints a short-lived credential for kubectl, which runs this command from the kubeconfig of a role.
+/// Print a short-lived credential for kubectl.
 ///
-/// It logs in with clouds.yaml or the OS_* variables, and keeps the credential in ~/.kube/cache/jeroboam until it expires.
+/// kubectl runs this command from the kubeconfig of a role. It logs in with clouds.yaml or the OS_* variables, and keeps the
+/// credential in ~/.kube/cache/jeroboam until it expires.
 #[derive(Debug, Args)]
 pub(super) struct Credential {
     /// The cluster's UUID.
