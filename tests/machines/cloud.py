@@ -31,8 +31,8 @@ def run(*command: str, stdin: str | None = None, cwd: Path | None = None, timeou
     return result.stdout.strip()
 
 
-def machines(*arguments: str) -> str:
-    return run(os.environ["XTASK"], "machines", *arguments)
+def machines(*arguments: str, stdin: str | None = None) -> str:
+    return run(os.environ["XTASK"], "machines", *arguments, stdin=stdin)
 
 
 def log(message: str) -> None:
@@ -202,6 +202,15 @@ class Cluster:
             return shown["health_status_reason"]
 
         return eventually(f"{self.name} to be healthy", healthy, timeout_s)
+
+
+class PrivateCluster(Cluster):
+    """Only its own servers have a route to it, so kubectl runs on the master."""
+
+    def kubectl(self, *arguments: str, stdin: str | None = None) -> str:
+        options = ["--kubeconfig", "/etc/kubernetes/admin.conf", "--request-timeout", "30s"]
+        (master,) = self.tenant.api.compute.servers(name=f"jeroboam-{self.show()['uuid']}-master-")
+        return machines("exec", master.id, "kubectl", *options, *arguments, stdin=stdin)
 
 
 def etcd_members(cluster: Cluster) -> dict[str, int]:

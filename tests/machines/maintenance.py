@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import services
-from cloud import MEMBERS, Cluster, Json, Tenant, etcd_members, eventually, log
-from workloads import Availability, deploy_web, wait_for_web
+from cloud import MEMBERS, Cluster, Json, PrivateCluster, Tenant, etcd_members, eventually, log
+from workloads import Availability, PrivateAvailability, deploy_web, wait_for_web
 
 demo, admin = Tenant("demo"), Tenant("admin")
-lasting, private, small = Cluster(demo, "lasting"), Cluster(demo, "private"), Cluster(demo, "small")
+lasting, private, small = Cluster(demo, "lasting"), PrivateCluster(demo, "private"), Cluster(demo, "small")
 
 
 def nodes(cluster: Cluster) -> dict[str, str]:
@@ -150,6 +150,7 @@ def kubectl_as(kubeconfig: Json, variables: dict[str, str], *arguments: str) -> 
     return subprocess.run(command, env=variables, capture_output=True, text=True, timeout=120)
 
 
+@Availability(lasting)
 def oidc_login() -> None:
     kubeconfig = demo.magnum("GET", "/clusters/lasting/kubeconfig?role=viewer")
     kubeconfig["users"][0]["user"] = {"token": services.id_token()}
@@ -159,6 +160,7 @@ def oidc_login() -> None:
     eventually("the user's rights", lambda: "web-" in kubectl_as(kubeconfig, {}, "get", "pods").stdout)
 
 
+@Availability(lasting)
 def short_lived_logins() -> None:
     """A colleague logs in through the exec plugin, first as a reader and then as a member, and leaves the project."""
     identity, project, lifetime_s = admin.api.identity, demo.api.current_project_id, 30
@@ -230,21 +232,26 @@ def private_template(name: str, image: str) -> str:
 
 def create_private() -> None:
     before = {ip.id for ip in demo.api.network.ips()}
-    host = private.create(private_template("private-v1", "kubernetes"), "--node-count", "1")["api_address"].split("/")[-1].split(":")[0]
+    host = private.create(private_template("private-v1", "kubernetes"), "--node-count", "2")["api_address"].split("/")[-1].split(":")[0]
     assert {ip.id for ip in demo.api.network.ips()} <= before and not services.listens(host, 6443), "the members have no route"
     private.wait_healthy()
-    restore_from(private, take_snapshot(private))
+    deploy_web(private)
+    with PrivateAvailability(private):
+        restore_from(private, take_snapshot(private))
 
 
 def change_private() -> None:
     """It is resized, upgraded and healed. Each kill of its owner may also end its tunnel."""
-    private.change("cluster", "resize", "private", "2")
-    shown = private.change("cluster", "upgrade", "private", private_template("private-v2", "kubernetes-next"))
-    assert shown["coe_version"] == "v1.34.3", shown["coe_version"]
-    name, server = max(nodes(private).items())
-    demo.api.compute.delete_server(server)
-    eventually("the healing", lambda: private.show()["status"] == "UPDATE_IN_PROGRESS", 400)
-    private.wait("UPDATE_COMPLETE", kill_owner_after_s=0)
+    with PrivateAvailability(private):
+        private.change("cluster", "resize", "private", "3")
+        private.change("cluster", "resize", "private", "2")
+        shown = private.change("cluster", "upgrade", "private", private_template("private-v2", "kubernetes-next"))
+        assert shown["coe_version"] == "v1.34.3", shown["coe_version"]
+        wait_for_web(private)
+        name, server = max(nodes(private).items())
+        demo.api.compute.delete_server(server)
+        eventually("the healing", lambda: private.show()["status"] == "UPDATE_IN_PROGRESS", 400)
+        private.wait("UPDATE_COMPLETE", kill_owner_after_s=0)
     ready = [key for key, value in private.wait_healthy().items() if key.endswith(".Ready") and value == "True"]
     assert len(ready) == 3 and f"{name}.Ready" not in ready, ready
     private.delete()

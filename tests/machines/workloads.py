@@ -3,8 +3,9 @@
 import http.client
 import threading
 import time
+from contextlib import ContextDecorator
 
-from cloud import Cluster, Json, eventually, is_ready, log
+from cloud import Cluster, Json, eventually, is_ready, log, machines
 
 IMAGE = "registry.k8s.io/busybox:1"
 NODE_PORT = 30080
@@ -59,7 +60,7 @@ def fetch(cluster: Cluster, client: str, host: str) -> str:
     return cluster.kubectl("exec", client, "--", "timeout", "5", "wget", "-qO-", f"http://{host}/")
 
 
-class Availability:
+class Availability(ContextDecorator):
     """Requests `web` twice a second from outside, trying each node as a load balancer would. Fails if a round gets no response."""
 
     def __init__(self, cluster: Cluster) -> None:
@@ -84,20 +85,49 @@ class Availability:
         while not self.stop.wait(0.5):
             self.rounds += 1
             if not self.any_responds():
-                self.addresses = [ip.floating_ip_address for ip in self.cluster.tenant.api.network.ips()]
+                self.addresses = self.find_addresses()
                 if not self.any_responds():
                     self.failures.append(time.strftime("%H:%M:%S"))
 
+    def find_addresses(self) -> list[str]:
+        return [ip.floating_ip_address for ip in self.cluster.tenant.api.network.ips()]
+
     def any_responds(self) -> bool:
         for address in self.addresses:
-            connection = http.client.HTTPConnection(address, NODE_PORT, timeout=2)
-            try:
-                connection.request("GET", "/")
-                if connection.getresponse().read().startswith(b"minion-"):
-                    self.addresses = [address, *(other for other in self.addresses if other != address)]
-                    return True
-            except (OSError, http.client.HTTPException):
-                continue
-            finally:
-                connection.close()
+            if self.request(address).startswith("minion-"):
+                self.addresses = [address, *(other for other in self.addresses if other != address)]
+                return True
         return False
+
+    def request(self, address: str) -> str:
+        connection = http.client.HTTPConnection(address, NODE_PORT, timeout=2)
+        try:
+            connection.request("GET", "/")
+            return connection.getresponse().read().decode(errors="replace")
+        except (OSError, http.client.HTTPException):
+            return ""
+        finally:
+            connection.close()
+
+
+class PrivateAvailability(Availability):
+    """Requests `web` of a cluster without floating IPs from its own servers. An address is a client's server ID and a worker's IP.
+
+    No worker requests its own port, because kube-proxy would send that request to any replica, also to one on a lost node.
+    """
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        self.prefix = f"jeroboam-{cluster.show()['uuid']}-"
+
+    def find_addresses(self) -> list[str]:
+        servers = list(self.cluster.tenant.api.compute.servers(name=self.prefix))
+        ports = [(server, port["addr"]) for server in servers for network in server.addresses.values() for port in network]
+        return [f"{client.id} {ip}" for target, ip in ports if "-minion-" in target.name for client in servers if client.id != target.id]
+
+    def request(self, address: str) -> str:
+        client, ip = address.split()
+        try:
+            return machines("exec", client, "curl", "-sf", "--noproxy", "*", "--max-time", "2", f"http://{ip}:{NODE_PORT}/")
+        except AssertionError:
+            return ""
