@@ -55,7 +55,11 @@ async fn run_until(region: &mut Region, is_done: impl Fn(&Fleet) -> bool) -> Fle
         if quiet == 6 {
             return fleet;
         }
-        if std::mem::replace(&mut waves, fleet.waves) != fleet.waves && waves % 3 == 1 {
+        if std::mem::replace(&mut waves, fleet.waves) != fleet.waves {
+            println!("wave {waves}: {} clusters, after {} that succeeded", fleet.wave.len(), fleet.succeeded);
+            if waves % 3 != 1 {
+                continue;
+            }
             let leader = region.group.leader().unwrap().0;
             let disk = region.group.kill(leader).await;
             region.run(Duration::from_secs(10)).await;
@@ -81,10 +85,10 @@ async fn a_fleet_is_upgraded_in_waves_inside_its_windows_and_a_broken_image_stop
     }
     let is_healthy = |cluster: &Cluster| cluster.observed.as_ref().is_some_and(|seen| seen.health() == Health::Healthy);
     for attempt in 0.. {
-        let Some(late) = clusters(&region.group).await.into_iter().find(|cluster| !is_healthy(cluster) || cluster.status().in_progress())
-        else {
-            break;
-        };
+        let mut late = clusters(&region.group).await;
+        late.retain(|cluster| !is_healthy(cluster) || cluster.status().in_progress());
+        println!("{} clusters are being created", late.len());
+        let Some(late) = late.first() else { break };
         assert!(attempt < 60, "{late:?}");
         region.run(Duration::from_secs(10)).await;
     }

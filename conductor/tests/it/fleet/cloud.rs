@@ -67,6 +67,7 @@ impl Region {
             (Backend::start_cloud().await.unwrap(), Keyring::read(Keyring::generate().unwrap().text().unwrap()).unwrap());
         backend.cloud(|cloud| {
             cloud.add_test_resources();
+            cloud.quotas.insert("gigabytes", 1 << 20);
             cloud.resources.all("projects").push(json!({"id": actor().project_id, "name": "tenant"}));
             cloud.resources.find_mut("users", "demo").unwrap()["project_id"] = actor().project_id.into();
             images.iter().for_each(|name| drop(cloud.resources.add("images", json!({"name": name}))));

@@ -3,8 +3,6 @@
 //! As in the real services, actions end later, names are not unique, only an available volume can be attached or deleted, and an unknown
 //! type or an exhausted quota is reported at once.
 
-use std::collections::HashSet;
-
 use serde_json::{Value, json};
 
 use super::{
@@ -20,7 +18,7 @@ use crate::backend::{
 
 /// The field that names a volume's project.
 pub(super) const PROJECT_KEY: &str = "os-vol-tenant-attr:tenant_id";
-/// Gigabytes that all volumes may have together.
+/// Gigabytes that all volumes may have together, by default.
 const QUOTA: u64 = 1000;
 /// The only volume type.
 const TYPE: &str = "fast";
@@ -42,34 +40,42 @@ impl Cloud {
         text(&self.resources.add("volumes", volume), "id").to_owned()
     }
 
-    /// Ends the actions that are due, and detaches the volumes of deleted servers.
+    /// Detaches the volumes of deleted servers, and ends the actions that are due.
     pub(super) fn settle_volumes(&mut self) {
-        let (mut volumes, now) = (std::mem::take(self.resources.all("volumes")), self.pace.now);
-        // This runs before each request, also with thousands of servers.
-        let servers = if volumes.is_empty() { HashSet::new() } else { self.server_ids() };
-        let orphaned = Vec::from_iter(
-            volumes.iter().map(|volume| volume["attachments"][0]["server_id"].as_str().is_some_and(|id| !servers.contains(id))),
-        );
-        for (volume, is_orphaned) in volumes.iter_mut().zip(orphaned) {
-            let id = text(volume, "id").to_owned();
-            let ended = self.volume_actions.get(&id).filter(|action| action.due <= now).map(|action| action.result);
-            let Some(status) = is_orphaned.then_some("available").or(ended) else { continue };
-            self.volume_actions.remove(&id);
-            volume["status"] = status.into();
-            match status {
+        for id in self.orphaned_volumes() {
+            self.volume_actions.insert(id, Action { due: 0, result: "available" });
+        }
+        let now = self.pace.now;
+        for (id, Action { result, .. }) in self.volume_actions.extract_if(.., |_, action| action.due <= now) {
+            let Some(volume) = self.resources.find_mut("volumes", &id) else { continue };
+            volume["status"] = result.into();
+            match result {
                 "available" => volume["attachments"] = json!([]),
                 "error" => self.resources.all("messages").push(json!({"resource_uuid": id, "user_message": NO_BACKEND})),
+                "deleted" => self.resources.all("volumes").retain(|volume| volume["id"] != id),
                 _ => {}
             }
         }
-        volumes.retain(|volume| volume["status"] != "deleted");
-        *self.resources.all("volumes") = volumes;
+    }
+
+    /// Tests also delete servers directly, so this looks before each request. With thousands of servers, it must rarely scan them.
+    fn orphaned_volumes(&mut self) -> Vec<String> {
+        let servers = self.resources.list("servers");
+        let current = (servers.len(), servers.last().map_or("", |server| text(server, "id")).to_owned());
+        let is_unchanged = std::mem::replace(&mut self.last_servers, current.clone()) == current && self.stacks.is_empty();
+        if is_unchanged || self.resources.list("volumes").is_empty() {
+            return Vec::new();
+        }
+        let servers = self.server_ids();
+        let is_orphaned = |volume: &&Value| volume["attachments"][0]["server_id"].as_str().is_some_and(|id| !servers.contains(id));
+        self.resources.list("volumes").iter().filter(is_orphaned).map(|volume| text(volume, "id").to_owned()).collect()
     }
 
     pub(super) fn block_storage(&mut self, request: &CloudRequest) -> Option<Reply> {
-        let used: u64 = self.resources.list("volumes").iter().filter_map(|volume| volume["size"].as_u64()).sum();
+        let used = |cloud: &Self| cloud.resources.list("volumes").iter().filter_map(|volume| volume["size"].as_u64()).sum::<u64>();
+        let quota = self.quotas.get("gigabytes").copied().unwrap_or(QUOTA);
         Some(match (request.method(), &request.path()[..]) {
-            ("POST", ["volumes"]) => self.create_volume(request, used),
+            ("POST", ["volumes"]) => self.create_volume(request, used(self), quota),
             ("DELETE", ["volumes", id]) => match self.begin(id, &["available", "error"], ["deleting", "deleted"]) {
                 Ok(volume) => done(202, Value::Null, Outcome::Removed, text(volume, "name").to_owned()),
                 Err(refusal) => *refusal,
@@ -77,7 +83,7 @@ impl Cloud {
             ("GET", ["types"]) => looked(json!({"volume_types": [{"id": TYPE, "name": TYPE}]})),
             ("GET", ["limits"]) => looked(json!({"limits": {"absolute": {
                 "maxTotalVolumes": -1, "totalVolumesUsed": self.resources.list("volumes").len(),
-                "maxTotalVolumeGigabytes": QUOTA, "totalGigabytesUsed": used,
+                "maxTotalVolumeGigabytes": quota, "totalGigabytesUsed": used(self),
             }}})),
             ("GET", ["os-availability-zone"]) => {
                 looked(json!({"availabilityZoneInfo": [{"zoneName": "nova", "zoneState": {"available": true}}]}))
@@ -86,7 +92,7 @@ impl Cloud {
         })
     }
 
-    fn create_volume(&mut self, request: &CloudRequest, used: u64) -> Reply {
+    fn create_volume(&mut self, request: &CloudRequest, used: u64, quota: u64) -> Reply {
         let spec = &request.body["volume"];
         let (kind, size) = (spec["volume_type"].as_str().unwrap_or(TYPE), spec["size"].as_u64().unwrap_or(0));
         if kind != TYPE {
@@ -95,7 +101,7 @@ impl Cloud {
         if size == 0 {
             return Cinder.error(400, "Invalid input received: Invalid volume size provided for create request");
         }
-        if used.saturating_add(size) > QUOTA {
+        if used.saturating_add(size) > quota {
             return Cinder.error(413, "VolumeSizeExceedsAvailableQuota: Requested volume or snapshot exceeds allowed gigabytes quota.");
         }
         let volume = json!({

@@ -60,13 +60,15 @@ pub struct Cloud {
     pub deleted_servers: BTreeSet<String>,
     /// While Nova lists no flavor, every flavor exists but these.
     pub retired_flavors: BTreeSet<String>,
-    /// The most resources that requests may create in a collection of Neutron, or in `servers`.
+    /// The most resources that requests may create in a collection of Neutron, or in `servers`; and the `gigabytes` of all volumes.
     pub quotas: BTreeMap<&'static str, u64>,
     /// The ends of actions on servers and load balancers: the time, collection, ID and new status.
     transitions: BTreeSet<(u64, &'static str, String, &'static str)>,
     /// By ID, including the deleted ones.
     stacks: BTreeMap<String, Stack>,
     volume_actions: BTreeMap<String, block_storage::Action>,
+    /// The number of servers and the ID of the newest, when the volumes were last settled. One of them changes with each deletion.
+    last_servers: (usize, String),
     next: u64,
     pace: Pace,
 }

@@ -49,12 +49,18 @@ impl Resources {
 
     /// Finds a resource by its ID.
     pub fn find(&self, kind: &str, id: &str) -> Option<&Value> {
-        self.list(kind).iter().find(|resource| resource["id"] == id)
+        self.position(kind, id).map(|index| &self.list(kind)[index])
     }
 
     /// Finds a resource to change.
     pub fn find_mut(&mut self, kind: &'static str, id: &str) -> Option<&mut Value> {
-        self.all(kind).iter_mut().find(|resource| resource["id"] == id)
+        self.position(kind, id).map(|index| &mut self.all(kind)[index])
+    }
+
+    /// IDs ascend, except those that a test has chosen.
+    fn position(&self, kind: &str, id: &str) -> Option<usize> {
+        let all = self.list(kind);
+        all.binary_search_by_key(&id, |resource| text(resource, "id")).ok().or_else(|| all.iter().position(|resource| resource["id"] == id))
     }
 
     /// Adds a resource under a new ID, and returns it.
@@ -116,7 +122,7 @@ impl Resources {
             let (key, field) = (values[0].0.as_str(), &resource[&values[0].0]);
             values.iter().any(|(_, wanted)| matches(key, field, wanted))
         };
-        let fits = |resource: &&Value| is_visible(resource) && filters.iter().all(|values| passes(resource, values));
+        let fits = |resource: &&Value| filters.iter().all(|values| passes(resource, values)) && is_visible(resource);
         let mut rows: Vec<&Value> = self.list(kind).iter().filter(fits).collect();
         if let Some(marker) = request.parameter("marker") {
             let Some(last) = rows.iter().position(|row| row["id"] == marker) else { return request.service.not_found(marker) };

@@ -30,6 +30,7 @@ impl Default for Cloud {
             transitions: [].into(),
             stacks: [].into(),
             volume_actions: [].into(),
+            last_servers: Default::default(),
             next: 0,
             pace: Pace::default(),
         };
