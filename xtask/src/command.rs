@@ -164,6 +164,13 @@ impl Command {
         Self { inner: outer, ..self }
     }
 
+    /// Gives the program only the CPU time that others leave, for up to three hours.
+    pub(crate) fn in_idle_time(self) -> Self {
+        // A kernel with autogroups divides the time among sessions first, and compares nice values only inside one.
+        let script = "{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 \"$@\"";
+        self.through(&["setsid", "--wait", "sh", "-c", script, "sh"]).limit(3 * 3600)
+    }
+
     /// Uses sudo unless this is root. The variables that were set on the command are passed on.
     pub(crate) fn privileged(self) -> Self {
         if is_root() {

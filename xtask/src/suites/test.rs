@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use super::{conformance, docs, installation, integrations, lint, recordings, virtual_machine};
 use crate::{
     cargo::{self, program},
-    command::{self, Variables},
+    command::{self, Command, Variables},
     files::{self, cache, target, variable},
     node_image, package,
     services::{clients, keystone::Keystone, kubernetes::Kubernetes},
@@ -48,7 +48,7 @@ pub(crate) fn test() -> Result<()> {
     let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
     steps.run("tests", || rust_tests(|_| true, &variables, &[]))?;
     examples_and_manual(&steps)?;
-    simulations(&steps, 20)?;
+    simulations(&steps, 20, |command| command)?;
     steps.run("chaos: failover, durability, real containers", || {
         chaos(&program("jeroboam"), &variables, &[&["quick"], &campaigns[..]].concat())
     })?;
@@ -71,17 +71,21 @@ fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
     steps.run("the developers' manual", docs::rustdoc)?;
     steps.run("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
     steps.run("tests", || rust_tests(|target| target != ON_CLUSTERS, &variables, NO_CLOUD))?;
+    // The simulations do not depend on real time, and the steps with real programs often wait for it.
+    side_by_side(|| with_real_programs(steps, &variables), || simulations(steps, 200, Command::in_idle_time))
+}
+
+fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     tests_on_clusters(steps, variables.clone())?;
     examples_and_manual(steps)?;
     steps.run("the web console in Chromium", || integrations::console(&["pages", "keystone"]))?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
-    simulations(steps, 200)?;
     installations(steps)?;
     for commit in ["a3c8d5e", "bbea2ef"] {
-        let upgrade = || chaos(&release()?, &variables, &["upgrade", "--previous", &cargo::previous(commit)?]);
+        let upgrade = || chaos(&release()?, variables, &["upgrade", "--previous", &cargo::previous(commit)?]);
         steps.run(&format!("upgrade from {commit}, rollback, upgrade"), upgrade)?;
     }
-    steps.run("chaos on real members", || chaos(&release()?, &variables, &["quick"]))?;
+    steps.run("chaos on real members", || chaos(&release()?, variables, &["quick"]))?;
     let chaos = program("chaos");
     let campaign = |arguments: &str| cmd!("{chaos} --jeroboam").args([release()?]).args(arguments.split(' ')).run();
     steps.run("fault scenarios", || campaign("scenarios"))?;
@@ -173,10 +177,10 @@ fn examples_and_manual(steps: &Steps) -> Result<()> {
     steps.run("the manual: links and quickstart", || docs::check(&[]))
 }
 
-fn simulations(steps: &Steps, seeds: u32) -> Result<()> {
+fn simulations(steps: &Steps, seeds: u32, prioritize: fn(Command) -> Command) -> Result<()> {
     [("whole", "the whole product", seeds), ("power", "power loss", 5 * seeds)].into_iter().try_for_each(|(kind, subject, seeds)| {
         let (simulate, range) = (program("simulate"), format!("0..{seeds}"));
-        steps.run(&format!("simulation: {seeds} seeds of {subject}"), || cmd!("{simulate} {kind} --seeds {range}").run())
+        steps.run(&format!("simulation: {seeds} seeds of {subject}"), || prioritize(cmd!("{simulate} {kind} --seeds {range}")).run())
     })
 }
 
