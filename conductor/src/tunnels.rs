@@ -1,7 +1,7 @@
 //! The connections that the masters of private clusters have opened to this member, and their way to each cluster's owner.
 //!
 //! A master opens `GET /v1/tunnel` with its cluster's secret, and upgrades it. While the connection is idle, the member sends an empty line
-//! every [`HEARTBEAT`]. To use it, the member sends the line `open`; the master connects to its API server, replies `ready`, and opens the
+//! every `HEARTBEAT`. To use it, the member sends the line `open`; the master connects to its API server, replies `ready`, and opens the
 //! next connection. All further bytes are TLS between the owner and the API server.
 //!
 //! No record says which member holds a connection. An owner without one asks the others in turn, and the first that has one relays it.

@@ -66,9 +66,10 @@ pub(crate) fn full(selection: &[&str]) -> Result<()> {
 }
 
 fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
+    // First, because it is the quickest of the steps that `make test` lacks, and any comment can break it.
+    steps.run("the developers' manual", docs::rustdoc)?;
     steps.run("planted bugs", || planted(&[]))?;
     steps.run("a member with fault points", cargo::build_faulty)?;
-    steps.run("the developers' manual", docs::rustdoc)?;
     steps.run("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
     steps.run("tests", || rust_tests(|target| target != ON_CLUSTERS, &variables, NO_CLOUD))?;
     // The simulations do not depend on real time, and the steps with real programs often wait for it.
