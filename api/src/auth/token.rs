@@ -78,7 +78,8 @@ impl Tokens {
         let mut callers = HashMap::new();
         for (position, entry) in file.token.into_iter().enumerate() {
             let wrong = |reason| Error::Entry { number: position + 1, reason };
-            let digest = match (&entry.token, &entry.sha256) {
+            // HTTP removes the white space around a header's value.
+            let digest = match (entry.token.as_deref().map(str::trim), &entry.sha256) {
                 (Some(token), None) if token.is_empty() || token.len() > TOKEN_MAX => return Err(wrong("the token is empty or too long")),
                 (Some(token), None) => digest(token),
                 (None, Some(hex)) => unhex(hex).ok_or_else(|| wrong("sha256 must be 64 hexadecimal digits"))?,
@@ -90,7 +91,8 @@ impl Tokens {
             {
                 return Err(wrong("project_id and user_id must not be empty"));
             }
-            let caller = Caller { project_id: entry.project_id, user_id: entry.user_id, roles: entry.roles, ..Caller::default() };
+            let roles = entry.roles.iter().flat_map(|roles| roles.split(',')).map(|role| role.trim().to_owned()).collect();
+            let caller = Caller { project_id: entry.project_id, user_id: entry.user_id, roles, ..Caller::default() };
             if callers.insert(digest, Arc::new(caller.with_implied_roles())).is_some() {
                 return Err(wrong("duplicate token"));
             }
@@ -156,6 +158,19 @@ mod tests {
         assert_eq!(tokens.caller("hashed").unwrap().user_id, "v");
         assert!(tokens.caller("other").is_none());
         assert!(tokens.caller(&"x".repeat(10_000)).is_none());
+    }
+
+    #[test]
+    fn stray_white_space_and_roles_in_one_string_lock_no_user_out() {
+        let roles = |token: &str, roles: &str| {
+            let tokens =
+                Tokens::parse(&format!("[[token]]\ntoken = {token:?}\nproject_id = 'p'\nuser_id = 'u'\nroles = [{roles}]")).unwrap();
+            tokens.caller("secret").unwrap().roles.clone()
+        };
+        let clean = roles("secret", "'member', 'audit'");
+        for (token, given) in [("secret ", "'member, audit'"), ("\tsecret\n", "'member ', ' audit'")] {
+            assert_eq!(roles(token, given), clean, "{token:?} {given}");
+        }
     }
 
     #[test]
