@@ -3,7 +3,7 @@
 //! The response to [`Request::Backup`] is one line with a [`Reply`], followed by the backup if the reply is not a refusal.
 
 use std::{
-    io::{self, BufRead as _, BufReader, Read, Write as _},
+    io::{self, BufRead as _, BufReader, Read, Write},
     path::Path,
     time::Duration,
 };
@@ -13,7 +13,7 @@ use storage::backup::{Reader, Summary};
 use tokio::{io::AsyncWriteExt as _, net::UnixStream, time::timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{Backups, Reserve, Started, Target, progress::Progress};
+use super::{Backups, Reserve, Started, progress::Progress};
 use crate::{
     Error,
     control::{self, Reply, Request},
@@ -61,11 +61,17 @@ async fn send_rows(started: Started, stream: UnixStream) -> Result<Summary, Stri
     Ok(summary)
 }
 
-/// Receives a backup from the member that runs on `data_dir`, and verifies it while writing it to `target`.
+/// Receives a backup from the member that runs on `data_dir`, and verifies it while writing it to `target`. Before that, `reserve`
+/// learns the space that the member needs.
 ///
 /// # Errors
 /// Fails if no member runs there, it refuses, or the backup does not arrive intact.
-pub(crate) fn receive(data_dir: &Path, target: &mut Target, stop: CancellationToken) -> Result<Summary, Error> {
+pub(crate) fn receive<W: Write>(
+    data_dir: &Path,
+    target: &mut W,
+    reserve: impl FnOnce(&mut W, &Reserve) -> io::Result<()>,
+    stop: CancellationToken,
+) -> Result<Summary, Error> {
     let failed = || Error::system("no backup was saved");
     let stream = control::send(data_dir, &Request::Backup)?;
     stream.set_read_timeout(Some(READ_POLL)).map_err(failed())?;
@@ -75,7 +81,7 @@ pub(crate) fn receive(data_dir: &Path, target: &mut Target, stop: CancellationTo
         return Err(Error::Unreachable("the member stopped before it responded".to_owned()));
     }
     let accepted: Accepted = control::decode_reply(&line)?;
-    target.respect(&Reserve { data_dir: data_dir.to_owned(), bytes: accepted.space_reserve_bytes }).map_err(failed())?;
+    reserve(target, &Reserve { data_dir: data_dir.to_owned(), bytes: accepted.space_reserve_bytes }).map_err(failed())?;
     let mut copy = Tee { input, target, ended: false };
     Reader::open(&mut copy).and_then(Reader::verify).map_err(|error| {
         let reason = if copy.ended { "the member stopped sending; see its log".to_owned() } else { error.to_string() };
@@ -86,7 +92,7 @@ pub(crate) fn receive(data_dir: &Path, target: &mut Target, stop: CancellationTo
 /// Writes everything that is read to the target.
 struct Tee<'a, R> {
     input: R,
-    target: &'a mut Target,
+    target: &'a mut dyn Write,
     ended: bool,
 }
 

@@ -2,7 +2,7 @@
 
 use std::{
     fs::File,
-    io::{BufReader, Read},
+    io::{BufReader, IsTerminal as _, Read, Write as _},
     path::{Path, PathBuf},
 };
 
@@ -46,7 +46,7 @@ pub(super) struct Backup {
 enum Action {
     /// Save a backup from the member that runs on this host. It includes every write that was acknowledged before the command began
     Save {
-        /// The file to create
+        /// The file to create; - is standard output
         file: PathBuf,
         /// Replace the file if it exists
         #[arg(long)]
@@ -118,11 +118,22 @@ impl Backup {
     async fn perform(&self, common: &Common) -> Result<(), Error> {
         let stop = cancel_on_signal()?;
         match &self.action {
+            Action::Save { file, force } if file.as_os_str() == "-" => {
+                let mut out = std::io::stdout().lock();
+                if out.is_terminal() || *force || self.output.json {
+                    let reason = "a backup on standard output needs a pipe or a redirection, and takes neither --json nor --force";
+                    return Err(config::Error(reason.to_owned()).into());
+                }
+                let saved = Description::new(file, stream::receive(&common.directory()?, &mut out, |_, _| Ok(()), stop)?);
+                out.flush().map_err(Error::system("standard output"))?;
+                eprint!("saved to standard output\n{}", saved.text());
+                Ok(())
+            }
             Action::Save { file, force } => {
                 let failed = || Error::system(file.display().to_string());
                 let directory = common.directory()?;
                 let mut target = Target::create(file, *force).map_err(failed())?;
-                let saved = Description::new(file, stream::receive(&directory, &mut target, stop)?);
+                let saved = Description::new(file, stream::receive(&directory, &mut target, Target::respect, stop)?);
                 target.finish().map_err(failed())?;
                 self.output.print(&saved, &format!("saved {}\n{}", saved.file, saved.text()))
             }

@@ -50,6 +50,10 @@ fn restored_group_has_the_saved_objects_and_moves_past_the_old_one() {
     create_template(&old, "saved");
     said(&old.ask(&["member", "add"]));
     let saved = json(&old, &["backup", "save", file]);
+    let piped = directory.path().join("piped");
+    fs::write(&piped, old.ask(&["backup", "save", "-"]).stdout).unwrap();
+    assert!(json(&old, &["backup", "verify", piped.to_str().unwrap()])["index"].as_u64() >= saved["index"].as_u64());
+    assert_eq!(old.ask(&["backup", "save", "-", "--json"]).status.code(), Some(2));
     create_template(&old, "lost");
     assert_eq!(fs::metadata(file).unwrap().mode() & 0o777, 0o600);
     assert!(complaint(&old.ask(&["backup", "save", file])).ends_with("the file exists; --force replaces it"));
