@@ -38,8 +38,11 @@ async fn container_create_stop_and_actions() {
 
     assert_eq!(server.get("/v1/containers/c1/logs").send().await.is(200).json(), json!({"output": "line 1\nline 2\n"}));
     let run = |query: &str| server.ask("PUT", &format!("/v1/containers/c1/execute{query}"));
-    assert_eq!(run("?command=ls+%2F").send().await.is(200).json(), json!({"output": "ran ls /\n"}));
-    assert_eq!(run("").typed("application/x-www-form-urlencoded", "command=id").send().await.is(200).json(), json!({"output": "ran id\n"}));
+    assert_eq!(run("?command=ls+%2F").send().await.is(200).json(), json!({"output": "ran ls /\n", "exit_code": 0}));
+    assert_eq!(
+        run("").typed("application/x-www-form-urlencoded", "command=id").send().await.is(200).json(),
+        json!({"output": "ran id\n", "exit_code": 0})
+    );
     run("").send().await.is(400);
     run("?command=").send().await.is(400);
     run("?command=fail").send().await.is(409);

@@ -192,7 +192,7 @@ async fn pod_serves_logs_and_runs_commands_once() {
         assert_eq!(server.get(path).send().await.is(200).json(), json!({"output": "line 1\nline 2\n"}));
     }
     let run = |query: &str| server.ask("PUT", &format!("/v1/pods/web/execute{query}")).header("content-length", "0");
-    assert_eq!(run("?command=ls+%2F&container=web").send().await.is(200).json(), json!({"output": "ran ls /\n"}));
+    assert_eq!(run("?command=ls+%2F&container=web").send().await.is(200).json(), json!({"output": "ran ls /\n", "exit_code": 0}));
     run("").send().await.is(400);
     run("?command=fail").send().await.is(409);
     run("?command=once").header("idempotency-key", "x").send().await.is(200);

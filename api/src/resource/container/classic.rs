@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::{operations, outcome::Ended, volume};
+use super::{collected::Executed, operations, outcome::Ended, volume};
 use crate::{
     error::Error,
     rest::{
@@ -284,9 +284,9 @@ fn command(call: &Call<'_>) -> Result<String, Error> {
 }
 
 /// `PUT /v1/containers/{container}/execute?command=`
-pub(crate) async fn execute(call: &Call<'_>) -> Result<Reply<Output>, Error> {
+pub(crate) async fn execute(call: &Call<'_>) -> Result<Reply<Executed>, Error> {
     let command = command(call)?;
-    Reply::json(&Output { output: operations::execute(call, call.param(0), command).await? })
+    Reply::json(&operations::execute(call, call.param(0), command).await?)
 }
 
 #[cfg(test)]

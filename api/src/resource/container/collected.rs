@@ -1,6 +1,8 @@
 //! The output of a container or a pod, collected within the limits of size and memory.
 
 use model::peer::Ended;
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::{
     error::Error,
@@ -12,6 +14,15 @@ const KEPT_MIN: usize = 16 << 10;
 
 /// Precedes output that was shortened for lack of memory.
 const SHORTENED: &str = "[earlier output was dropped because the member is short of memory]\n";
+
+/// The result of a command in a container or a pod.
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Executed {
+    pub(crate) output: String,
+    /// Null if the engine reports none.
+    pub(crate) exit_code: Option<i64>,
+}
 
 /// The tail of a stream's output.
 #[derive(Debug)]

@@ -4,7 +4,7 @@
 //! output) comes from the cluster's owner.
 
 pub(crate) mod classic;
-mod collected;
+pub(crate) mod collected;
 pub(crate) mod fault;
 pub(crate) mod operations;
 pub(crate) mod outcome;

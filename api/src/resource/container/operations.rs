@@ -14,6 +14,7 @@ use prost::Message;
 use uuid::Uuid;
 
 use super::{
+    collected::Executed,
     fault,
     outcome::{self, Ended},
     owner,
@@ -236,7 +237,7 @@ fn stream_error(ended: &model::peer::Ended) -> Error {
 }
 
 /// Runs a command in a container, at most once, and collects its output.
-pub(super) async fn execute(call: &Call<'_>, name: &str, command: String) -> Result<String, Error> {
+pub(super) async fn execute(call: &Call<'_>, name: &str, command: String) -> Result<Executed, Error> {
     call.allow_any("container:execute")?;
     let (applied, container) = accept(call, name, Kind::ContainerExecute, Some(command), "container:execute").await?;
     let (Some(container), Some(operation)) = (container.filter(|_| !applied.replayed), applied.operation()) else {
@@ -248,7 +249,7 @@ pub(super) async fn execute(call: &Call<'_>, name: &str, command: String) -> Res
     let collected = owner::collect(call, stream).await?;
     match &collected.ended {
         Some(ended) if ended.exit_code.is_none() && ended.reason.is_some() => Err(stream_error(ended)),
-        Some(_) => Ok(collected.text()),
+        Some(ended) => Ok(Executed { output: collected.text(), exit_code: ended.exit_code }),
         None => Err(Error::engine("the output stream was interrupted; the result of the command is unknown")),
     }
 }

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     error::Error,
-    resource::container::classic::Output,
+    resource::container::{classic::Output, collected::Executed},
     rest::{
         call::Call,
         decode::{Fields, Object, Value},
@@ -287,11 +287,11 @@ pub(crate) async fn logs(call: &Call<'_>) -> Result<Reply<Output>, Error> {
 }
 
 /// `PUT /v1/pods/{pod}/execute?command=&container=`
-pub(crate) async fn execute(call: &Call<'_>) -> Result<Reply<Output>, Error> {
+pub(crate) async fn execute(call: &Call<'_>) -> Result<Reply<Executed>, Error> {
     call.no_body()?;
     let command = call.query.get("command").filter(|command| !command.trim().is_empty());
     let command = command.ok_or_else(|| Error::invalid("command is mandatory: ?command=<command line>"))?.to_owned();
-    Reply::json(&Output { output: output::execute(call, &PODS, &reference(call), (call.query.get("container"), command)).await? })
+    Reply::json(&output::execute(call, &PODS, &reference(call), (call.query.get("container"), command)).await?)
 }
 
 fn rules(collection: &Collection) -> Rules {

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     error::Error,
-    resource::container::{fault, owner},
+    resource::container::{collected::Executed, fault, owner},
     rest::call::Call,
 };
 
@@ -51,7 +51,7 @@ pub(super) async fn execute(
     collection: &Collection,
     reference: &WorkloadRef<'_>,
     (container, command): (Option<&str>, String),
-) -> Result<String, Error> {
+) -> Result<Executed, Error> {
     call.allow_any("pod:execute")?;
     let reading = call.read_newest().await?;
     if call.prior_outcome(&reading)?.is_some() {
@@ -73,7 +73,7 @@ pub(super) async fn execute(
     let collected = owner::collect(call, stream).await?;
     match &collected.ended {
         Some(ended) if ended.exit_code.is_none() && ended.reason.is_some() => Err(stream_error(ended)),
-        Some(_) => Ok(collected.text()),
+        Some(ended) => Ok(Executed { output: collected.text(), exit_code: ended.exit_code }),
         None => Err(Error::engine("the output stream was interrupted; the result of the command is unknown")),
     }
 }
