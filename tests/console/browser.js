@@ -16,8 +16,8 @@ export function launchBrowser() {
  * @param {Browser} browser
  * @param {string} url a member's API
  */
-export async function openConsole(test, browser, url) {
-  const context = await browser.newContext({ viewport: { width: 1280, height: 800 } });
+export async function openConsole(test, browser, url, width = 1280) {
+  const context = await browser.newContext({ viewport: { width, height: 800 } });
   context.setDefaultTimeout(PATIENCE_MS);
   const page = await context.newPage();
   /** @type {string[]} */
@@ -39,6 +39,15 @@ export async function openConsole(test, browser, url) {
  */
 export function button(page, name) {
   return page.getByRole('button', { name, exact: true });
+}
+
+/**
+ * Presses a button of the open dialog.
+ * @param {Page} page
+ * @param {string} name
+ */
+export function confirm(page, name) {
+  return page.getByRole('dialog').getByRole('button', { name, exact: true }).click();
 }
 
 /**
@@ -91,4 +100,12 @@ export function region(page, name) {
  */
 export function listedNames(page) {
   return page.locator('tbody a').allTextContents();
+}
+
+/**
+ * @param {Page} page
+ * @param {string} status
+ */
+export function statusIs(page, status) {
+  return page.locator('.title').getByText(status, { exact: true }).waitFor();
 }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
-import { button, connectionIs, launchBrowser, listedNames, logIn, openConsole, region, submit, visit } from './browser.js';
+import { button, confirm, connectionIs, launchBrowser, listedNames, logIn, openConsole, region, statusIs, submit, visit } from './browser.js';
 import { Group, MARKUP, until } from './members.js';
 
 /** @import { Page } from 'playwright-core' */
@@ -25,14 +25,6 @@ async function loggedIn(t, token, member = 1) {
   const page = await openConsole(t, browser, group.member(member).url);
   await logIn(page, token);
   return page;
-}
-
-/**
- * @param {Page} page
- * @param {string} status
- */
-function statusIs(page, status) {
-  return page.locator('.title').getByText(status, { exact: true }).waitFor();
 }
 
 /**
@@ -83,9 +75,58 @@ test('a cluster is created, resized and deleted', async (t) => {
   assert.deepEqual((await group.call('blue-token', 'GET', '/v1/clusters')).clusters, []);
 });
 
+test('node groups are added, edited and deleted, and an upgrade shows its nodes first', async (t) => {
+  const page = await loggedIn(t, 'green-token');
+  const [old] = await Promise.all(['old', 'new'].map((name) => group.createTemplate('green-token', { name, coe: 'swarm-mode', image_id: name, docker_volume_size: 1 })));
+  const uuid = await group.createCluster('green-token', 'grouped', old ?? '');
+  await visit(page, `/clusters/${uuid}`);
+  await button(page, 'Add node group').click();
+  await submit(page, { Name: 'pool', Nodes: '2' });
+  const row = region(page, 'Node groups').getByRole('row', { name: /^pool/ });
+  await row.getByText('Create complete').waitFor();
+  await until('both nodes exist', async () => (await row.locator('[data-label="Existing"]').textContent()) === '2');
+  await button(page, 'Edit pool').click();
+  await button(page, 'Save').click();
+  await page.getByRole('dialog').getByText('No field has been changed').waitFor();
+  await submit(page, { Maximum: '7' });
+  await until('the limit is set', async () => (await group.call('green-token', 'GET', `/v1/clusters/${uuid}/nodegroups/pool`)).max_node_count === 7);
+  assert.equal(await button(page, 'Delete default-worker').count(), 0);
+  await button(page, 'Delete pool').click();
+  await confirm(page, 'Delete');
+  const plan = page.getByRole('status', { name: 'Plan' });
+  await plan.getByText('These nodes are replaced or removed').waitFor();
+  await confirm(page, 'Delete');
+  await row.waitFor({ state: 'detached' });
+
+  await button(page, 'Upgrade').click();
+  await page.getByLabel('Template').selectOption({ label: 'new (swarm-mode)' });
+  assert.deepEqual(await page.getByLabel('Template').locator('option').allTextContents(), ['new (swarm-mode)']);
+  await submit(page, { 'Nodes at a time': '1' });
+  await plan.getByText('minion-000000').waitFor();
+  // An edit withdraws the plan, so that the next press confirms nothing unseen.
+  await submit(page, { 'Nodes at a time': '2' });
+  await plan.getByText('minion-000000').waitFor();
+  assert.equal((await group.call('green-token', 'GET', `/v1/clusters/${uuid}/operations`)).operations[0].kind, 'nodegroup.delete');
+  await page.keyboard.press('Enter');
+  for (const action of ['Pause', 'Abort']) {
+    await page.getByRole('main').getByRole('button', { name: action }).click();
+    await confirm(page, action);
+    await (action === 'Pause' ? button(page, 'Resume').waitFor() : statusIs(page, 'Update failed'));
+  }
+
+  await group.call('green-token', 'DELETE', `/v1/clusters/${uuid}`);
+  await page.getByText('No such cluster').waitFor();
+});
+
 test('a creation whose response was lost is repeated without a second cluster', async (t) => {
   const page = await loggedIn(t, 'blue-token');
-  await page.route('**/v1/clusters', (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  let isLost = false;
+  await page.route('**/v1/clusters', async (route) => {
+    if (isLost || route.request().headers()['jeroboam-dry-run']) return route.continue();
+    isLost = true;
+    await route.fetch();
+    return route.abort();
+  });
   await fillCreateDialog(page, 'blue-once');
   await button(page, 'Create').click();
   await page.getByRole('dialog').getByText('did not respond').waitFor();
@@ -101,10 +142,11 @@ test('a failed creation shows its reason and is retried', async (t) => {
   const uuid = await group.createCluster('blue-token', 'blue-retried', 'standard');
   await visit(page, `/clusters/${uuid}`);
   await statusIs(page, 'Create failed');
+  assert.deepEqual(await page.getByRole('main').getByRole('button').allTextContents(), ['Retry', 'Delete']);
   await page.getByRole('alert').getByText((await group.call('blue-token', 'GET', `/v1/clusters/${uuid}`)).status_reason).waitFor();
   await group.request({ 'fail-stacks': false });
   await button(page, 'Retry').click();
-  await page.getByRole('dialog').getByRole('button', { name: 'Retry' }).click();
+  await confirm(page, 'Retry');
   await statusIs(page, 'Create complete');
 });
 
@@ -161,7 +203,7 @@ test('one tenant never sees another’s objects or the operator’s page', async
   await page.getByText('No such cluster').waitFor();
   await visit(page, '/overview');
   await page.getByText('No such page').waitFor();
-  assert.deepEqual(await page.getByRole('navigation').getByRole('link').allTextContents(), ['Clusters']);
+  assert.deepEqual(await page.getByRole('navigation').getByRole('link').allTextContents(), ['Clusters', 'Templates', 'Quotas']);
 
   await button(page, 'Log out').click();
   await logIn(page, 'green-token');

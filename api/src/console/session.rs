@@ -14,6 +14,7 @@ use super::require_enabled;
 use crate::{
     auth::{Caller, Identity, Keystone},
     error::Error,
+    resource::cluster::driver,
     rest::{
         call::Call,
         decode::Fields,
@@ -27,7 +28,10 @@ const SUBJECT_TOKEN: HeaderName = HeaderName::from_static("x-subject-token");
 const PASSWORD_MAX: usize = 4096;
 
 /// The policy rules behind the console's buttons.
-const ACTIONS: [&str; 5] = ["certificate:create", "cluster:create", "cluster:delete", "cluster:resize", "operation:retry"];
+const ACTIONS: &str = "certificate:create cluster:create cluster:delete cluster:resize cluster:restore cluster:update cluster:upgrade
+    clustertemplate:create clustertemplate:delete clustertemplate:update container:create container:delete container:execute container:logs
+    container:pause container:reboot container:start container:stop container:unpause credential:admin credential:viewer nodegroup:create
+    nodegroup:delete nodegroup:update operation:cancel operation:pause operation:retry snapshot:create snapshot:delete";
 
 /// Returns the Keystone that validates tokens, unless this member uses static tokens.
 pub(super) fn keystone(call: &Call<'_>) -> Option<Arc<Keystone>> {
@@ -129,20 +133,25 @@ pub(crate) struct Session<'a> {
     operator: bool,
     /// Whether each rule could allow the caller. This only hides buttons; the API checks every request.
     allowed: BTreeMap<&'static str, bool>,
+    /// The COEs of each driver that can create clusters.
+    drivers: BTreeMap<&'static str, &'static [&'static str]>,
 }
 
 /// `GET /console/session`: the caller, and what the policy lets it do.
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Session<'static>>, Error> {
     require_enabled(call)?;
     let Caller { user_id, user_name, project_id, project_name, .. } = &*call.caller;
+    // The console must open without a quorum.
+    let view = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?.view;
     let session = Session {
+        drivers: driver::usable(&*view, &call.app.settings)?.map(|driver| (driver.name(), driver.coes())).collect(),
         user_id,
         user_name,
         project_id,
         project_name,
         all_projects: call.admin,
         operator: call.allow("jeroboam:admin").is_ok(),
-        allowed: ACTIONS.into_iter().map(|rule| (rule, call.allow_any(rule).is_ok())).collect(),
+        allowed: ACTIONS.split_whitespace().map(|rule| (rule, call.allow_any(rule).is_ok())).collect(),
     };
     Ok(Reply::json(&session)?.with(header::CACHE_CONTROL, "no-store"))
 }

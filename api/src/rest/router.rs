@@ -357,6 +357,7 @@ static INTERNAL_ROUTES: &[Route] = &[
     line!(Post "/console/login", NONE, Public, console::session::login),
     line!(Post "/console/logout", NONE, Json, console::session::logout),
     line!(Get "/console/session", NONE, Json, console::session::show),
+    line!(Get "/console/clusters/{cluster}", NONE, Json, console::features::show),
 ];
 
 /// A matched route and its path parameters.

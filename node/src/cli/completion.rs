@@ -11,14 +11,24 @@ use crate::Error;
 pub(super) struct Completion {
     /// The shell
     shell: Shell,
+    /// Instead, print the names of the objects that complete this command line. The script for Bash calls this
+    #[arg(long, value_name = "LINE")]
+    names: Option<String>,
     #[command(flatten)]
     output: Output,
 }
 
 impl Completion {
     pub(super) fn run(&self) -> Result<(), Error> {
+        if let Some(line) = &self.names {
+            let names = super::tenant::complete(super::Cli::command(), line).unwrap_or_default();
+            return self.output.print(&names, &names.iter().map(|name| format!("{name}\n")).collect::<String>());
+        }
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut super::Cli::command(), "jeroboam", &mut script);
+        if self.shell == Shell::Bash {
+            script.extend(include_bytes!("names.sh"));
+        }
         let script = String::from_utf8_lossy(&script);
         self.output.print(&serde_json::json!({"shell": self.shell.to_string(), "script": script}), &script)
     }

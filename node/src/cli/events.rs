@@ -10,7 +10,6 @@ use super::{
 };
 use crate::{
     Error,
-    config::duration,
     control::{EventPage, EventQuery, EventRow, Request},
 };
 
@@ -26,7 +25,7 @@ pub(super) struct Events {
     #[arg(long)]
     json: bool,
     /// Show only events newer than this, for example 10m
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = super::parse_duration)]
     last: Option<Duration>,
     /// Show only events of this type, for example operation or operation.ended
     #[arg(long = "type", value_name = "TYPE", default_value = "")]
@@ -69,10 +68,6 @@ impl Events {
         }
         Ok(all)
     }
-}
-
-fn parse_duration(text: &str) -> Result<Duration, String> {
-    duration(text).ok_or_else(|| "must be a duration such as 30m, 1h".to_owned())
 }
 
 /// Formats the events as a table.

@@ -10,7 +10,6 @@ use super::{
 };
 use crate::{
     Error,
-    config::duration,
     control::{Empty, Invitation, Report, Request},
 };
 
@@ -21,7 +20,7 @@ pub(super) enum Member {
     /// Create a join token for one new member, and print the command that starts it
     Add {
         /// How long the token is valid
-        #[arg(long, default_value = "1h", value_parser = parse_duration, value_name = "DURATION")]
+        #[arg(long, default_value = "1h", value_parser = super::parse_duration, value_name = "DURATION")]
         valid: std::time::Duration,
         /// Print the token only
         #[arg(long, short)]
@@ -177,10 +176,6 @@ fn add(common: &Common, output: Output, valid: std::time::Duration, quiet: bool)
             invitation.token,
         ),
     )
-}
-
-fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
-    duration(text).ok_or_else(|| "must be a duration such as 30m, 1h".to_owned())
 }
 
 fn format_duration(span: std::time::Duration) -> String {

@@ -3,7 +3,7 @@
 //! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets`, `upgrade`, `snapshot` and `debug` call a running
 //! member: locally through the socket in its data directory (see [`crate::control`]), as the member's user or root; remotely as a cloud
 //! administrator, with `clouds.yaml` or the `OS_*` variables. `doctor`, `pki`, `policy`, `recover`, `completion`, `man`, `config` and
-//! `secrets store` need no running member.
+//! `secrets store` need no running member. The commands in `tenant` call the public REST API.
 //!
 //! Every command takes `--json`. A failure prints one line, `jeroboam: …`, on standard error and sets the exit status ([`crate::Error::exit_code`]).
 
@@ -31,6 +31,7 @@ mod server;
 mod snapshot;
 mod status;
 mod table;
+mod tenant;
 mod upgrade;
 
 use std::{ffi::OsString, io::Write as _, path::PathBuf};
@@ -76,7 +77,7 @@ struct Common {
     /// The member's data directory (member.data_dir)
     #[arg(long, short, global = true, value_name = "DIR")]
     data_dir: Option<String>,
-    /// Connect through this cloud in clouds.yaml, as an administrator. OS_CLOUD or the OS_* variables of an openrc file do the same, unless
+    /// Connect through this cloud in clouds.yaml. OS_CLOUD or the OS_* variables of an openrc file do the same, unless
     /// --data-dir, JEROBOAM__MEMBER__DATA_DIR, --config or --set selects a local member
     #[arg(long, global = true, value_name = "NAME", conflicts_with = "data_dir")]
     os_cloud: Option<String>,
@@ -86,6 +87,8 @@ struct Common {
 enum Command {
     /// Run a member
     Server(Box<server::Server>),
+    #[command(flatten)]
+    Tenant(Box<tenant::Command>),
     /// Check this member's configuration and cloud services, and suggest fixes
     Doctor(doctor::Doctor),
     /// Show the members, the leader, and the clusters with their owners
@@ -134,6 +137,7 @@ impl Command {
             Self::Secrets(secrets) => !matches!(secrets.command, secrets::Secrets::Store { .. }),
             Self::Import(import) => import.command.needs_running_member(),
             Self::Status(_)
+            | Self::Tenant(_)
             | Self::Credential(_)
             | Self::Debug(_)
             | Self::Events(_)
@@ -181,6 +185,7 @@ fn run(cli: &Cli) -> Result<u8, Error> {
     }
     match &cli.command {
         Command::Server(server) => server.run(common),
+        Command::Tenant(tenant) => return tenant.run(common),
         Command::Doctor(doctor) => doctor.run(common),
         Command::Status(status) => status.run(common),
         Command::Events(events) => events.run(common),
@@ -229,11 +234,14 @@ impl Common {
         Ok(Layers::load(&self.sources(Vec::new())?)?.data_dir()?)
     }
 
+    fn selects_local_member(&self) -> bool {
+        let directory = self.data_dir.is_some() || environment().any(|(name, _)| name == "JEROBOAM__MEMBER__DATA_DIR");
+        self.os_cloud.is_none() && (directory || self.config.is_some() || !self.set.is_empty())
+    }
+
     /// Returns the cloud to connect through, or `None` for the local member.
     fn cloud(&self) -> Result<Option<Profile>, Error> {
-        let directory = self.data_dir.is_some() || environment().any(|(name, _)| name == "JEROBOAM__MEMBER__DATA_DIR");
-        let here = directory || self.config.is_some() || !self.set.is_empty();
-        if here && self.os_cloud.is_none() {
+        if self.selects_local_member() {
             return Ok(None);
         }
         Ok(Profile::find(self.os_cloud.as_deref(), &environment().collect())?)
@@ -246,6 +254,10 @@ impl Common {
             None => control::call(&self.directory()?, request),
         }
     }
+}
+
+fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
+    crate::config::duration(text).ok_or_else(|| "must be a duration such as 30m, 1h".to_owned())
 }
 
 /// Returns the environment, skipping variables that are not Unicode; none of those is ours.

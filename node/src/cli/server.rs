@@ -45,7 +45,11 @@ impl Server {
         }
         // The machine's own configuration file belongs to its real member.
         let dev = DevServer::prepare(Sources { file: common.config.clone(), ..sources })?;
-        run(dev.config.clone(), || Output { json: self.json }.print(&dev.summary(), &dev.banner()))
+        let mut _listed = None;
+        run(dev.config.clone(), || {
+            _listed = dev.open_for_clients();
+            Output { json: self.json }.print(&dev.summary(), &dev.banner())
+        })
     }
 
     fn flags(&self) -> Vec<Flag> {

@@ -104,6 +104,9 @@ async fn only_cloud_admins_can_run_remote_commands() {
     let user = keystone.make("user", json!({"name": word, "password": password, "domain_id": "default"})).await;
     keystone.grant(&format!("projects/{}", token.project.as_ref().unwrap().id), &user, "member").await;
     assert!(complaint(&keystone.typed(word, &["status"])).contains("403: the policy does not allow jeroboam:admin"));
+    said(&keystone.typed(word, &["template", "create", word, "--coe", "swarm", "--driver", "local", "--image", "none"]));
+    assert!(said(&keystone.typed(word, &["template", "show", word])).contains(&user));
+    assert!(complaint(&keystone.typed("nobody", &["template", "list"])).contains("Keystone rejected the credentials"));
     assert!(complaint(&keystone.typed("nobody", &["status"])).contains("Keystone rejected the credentials"));
     said(&keystone.typed("nobody", &["status", "--data-dir", member.data.to_str().unwrap()]));
     said(&jeroboam(&["status"]).envs(keystone.openrc("nobody")).env("JEROBOAM__MEMBER__DATA_DIR", &member.data).output().unwrap());

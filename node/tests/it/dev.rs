@@ -1,55 +1,90 @@
 //! `jeroboam server --dev`
 
-use std::{path::Path, process::Command};
+use std::{
+    path::Path,
+    process::{Command, Output},
+};
 
-use crate::{Member, complaint, jeroboam, said};
+use testkit::backend::Backend;
 
-/// Starts a development server with `temporary` as its TMPDIR, and returns it with its banner.
-fn start(temporary: &Path, more: &[&str]) -> (Member, String) {
-    let mut member = Member::new(temporary);
+use crate::{Member, complaint, jeroboam, member::block_on, said};
 
-    // An engine that does not exist: the bay is accepted, and nothing is created on this machine.
-    let engine = format!("drivers.docker.endpoint=unix://{}/absent.sock", temporary.display());
-    member.program.set_environment("TMPDIR", temporary.to_str());
+/// Starts a development server with `temporary` as its TMPDIR and `home` as its HOME, and returns it with its banner.
+fn start(temporary: &Path, home: &Path, engine: &str, more: &[&str]) -> (Member, String) {
+    let (mut member, engine) = (Member::new(temporary), format!("drivers.docker.endpoint={engine}"));
+    for (name, value) in [("TMPDIR", temporary.to_str()), ("HOME", home.to_str()), ("XDG_STATE_HOME", None)] {
+        member.program.set_environment(name, value);
+    }
     member.start_only_with(&[&["server", "--dev", "--log", "error", "--set", &engine], more].concat());
-    let banner = member.stdout_with("-X DELETE");
+    let banner = member.stdout_with("cluster delete");
     (member, banner)
 }
 
-/// Runs the banner's suggestions that contain `filter` in a shell.
-fn try_suggestions(banner: &str, filter: &str) -> String {
-    let suggestions = banner.lines().map(str::trim).skip_while(|line| !line.starts_with("api()"));
-    let script: Vec<&str> = suggestions.filter(|line| line.starts_with("api()") || line.contains(filter)).collect();
+fn shell(home: &Path, script: &str) -> Output {
     let programs = Path::new(env!("CARGO_BIN_EXE_jeroboam")).parent().unwrap();
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
-    said(&Command::new("bash").args(["-ec", &script.join("\n")]).env_clear().env("PATH", path).output().unwrap())
+    Command::new("bash").args(["-ec", script]).env_clear().env("PATH", path).env("HOME", home).output().unwrap()
 }
 
 #[test]
-fn the_printed_requests_work_and_nothing_is_left_behind() {
-    let temporary = tempfile::tempdir().unwrap();
-    let (mut server, banner) = start(temporary.path(), &[]);
-    let output = try_suggestions(&banner, "");
-    assert!(!output.contains("\"errors\"") && output.contains("CREATE_IN_PROGRESS") && output.contains("1 of 1 voters up"), "{output}");
+fn the_printed_commands_work_and_nothing_is_left_behind() {
+    let ([temporary, home], engine) = ([(); 2].map(|()| tempfile::tempdir().unwrap()), block_on(Backend::start_cloud()).unwrap());
+    let (mut server, banner) = start(temporary.path(), home.path(), &engine.endpoint(), &[]);
+    // The mock engine has no logs; the quickstart's test reads them from a real one.
+    let commands = Vec::from_iter(banner.lines().filter(|line| line.starts_with("  jeroboam ") && !line.contains(" logs ")));
+    let output = said(&shell(home.path(), &commands.join("\n")));
+    for expected in ["cluster.create succeeded", "hello is started", "1 of 1 voters up", "cluster.delete succeeded"] {
+        assert!(output.contains(expected), "{output}");
+    }
+    assert!(banner.contains("/console") && !server.program.read_log().contains("warning"), "{banner}");
     assert_eq!(crate::send(&server.address, "GET", "/v1/bays", "").0, "HTTP/1.1 401 Unauthorized");
     assert_eq!(server.stop(), Some(0));
-    assert_eq!(temporary.path().read_dir().unwrap().count(), 0);
+    assert_eq!([temporary.path(), &home.path().join(".local/state/jeroboam/dev")].map(|path| path.read_dir().unwrap().count()), [0, 0]);
+}
+
+#[test]
+fn a_missing_docker_is_reported_at_the_start_and_during_a_creation() {
+    let home = tempfile::tempdir().unwrap();
+    let (server, _) = start(home.path(), home.path(), &format!("unix://{}/absent.sock", home.path().display()), &[]);
+    assert!(server.program.read_log().contains("warning: no cluster can be created without Docker at unix://"));
+    let output = shell(home.path(), "jeroboam cluster create web -t local-docker --wait --timeout 5s");
+    assert!(complaint(&output).contains("timed out after 5 s; the change of cluster web continues"));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("cannot connect to the Docker Engine"), "{output:?}");
 }
 
 #[test]
 fn a_named_data_directory_keeps_objects_and_token() {
-    let temporary = tempfile::tempdir().unwrap();
-    let data = temporary.path().join("my data");
+    let home = tempfile::tempdir().unwrap();
+    let (home, data, engine) = (home.path(), home.path().join("my data"), "tcp://127.0.0.1:1");
     let arguments = ["--data-dir", data.to_str().unwrap()];
-    let (mut server, first) = start(temporary.path(), &arguments);
-    try_suggestions(&first, "api baymodels");
+    let (mut server, first) = start(home, home, engine, &arguments);
+    said(&shell(home, "jeroboam template update local-docker name=renamed"));
     assert_eq!(server.stop(), Some(0));
 
-    let (_server, second) = start(temporary.path(), &arguments);
+    let (_server, second) = start(home, home, engine, &arguments);
     let token = |banner: &str| banner.lines().find(|line| line.contains("Token:")).unwrap().to_owned();
     assert_eq!(token(&first), token(&second));
-    assert!(try_suggestions(&second, "api bays -d").contains("CREATE_IN_PROGRESS"), "the template is still there");
-    assert!(try_suggestions(&second, "jeroboam status").contains("1 cluster"));
+    let templates = said(&shell(home, "jeroboam template list"));
+    assert!(templates.contains("renamed") && !templates.contains("local-docker"), "{templates}");
+    said(&shell(home, second.lines().find(|line| line.contains("jeroboam status")).unwrap()));
+}
+
+#[test]
+fn commands_never_guess_among_servers_and_send_no_token_to_the_port_of_a_killed_one() {
+    let home = tempfile::tempdir().unwrap();
+    let (home, data, engine) = (home.path(), home.path().join("first"), "tcp://127.0.0.1:1");
+    let (mut first, _) = start(home, home, engine, &["--data-dir", data.to_str().unwrap()]);
+    let (mut second, _) = start(home, home, engine, &[]);
+    let refusal = |script: &str| complaint(&shell(home, script));
+    assert!(refusal("jeroboam template list").contains("several development servers"));
+    said(&shell(home, "jeroboam template delete local-docker --data-dir ~/first"));
+    said(&shell(home, &format!("jeroboam template show local-docker --url http://{}/v1/", second.address)));
+    assert!(refusal("jeroboam template list --url http://127.0.0.1:1").contains("no login for --url"));
+    assert!(refusal("jeroboam template list --data-dir ~").contains("no development server is running on"));
+    second.kill();
+    assert!(refusal("jeroboam template show local-docker").contains("could not be found"));
+    first.kill();
+    assert!(refusal("jeroboam template list").contains("no login and no development server"));
 }
 
 #[test]

@@ -39,6 +39,7 @@ fn a_server_and_its_commands_print_json() {
     let directory = tempfile::tempdir().unwrap();
     let mut member = Member::new(directory.path());
     let data = format!("--data-dir={}", member.data.display());
+    member.program.set_environment("XDG_STATE_HOME", directory.path().to_str());
     let settings = ["--set", "drivers.docker.endpoint=", "--set", "cluster.bootstrap_wait=1ms"];
     member.start_only_with(&[&["server", "--dev", "--json", "--log", "error", &data][..], &settings].concat());
     let line = member.stdout_with("\n").lines().next().unwrap().to_owned();

@@ -37,6 +37,7 @@ mod protection;
 mod reload;
 mod robustness;
 mod secrets;
+mod tenant;
 mod upgrade;
 
 fn jeroboam(arguments: &[&str]) -> Command {

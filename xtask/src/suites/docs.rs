@@ -41,7 +41,6 @@ pub(crate) fn rustdoc() -> Result<()> {
 
 /// Runs the page's `sh` blocks in one shell. Only the ports and the image differ, so that it needs neither port 9511 nor a registry.
 fn quickstart() -> Result<()> {
-    install::debian(&["curl", "jq"])?;
     cargo::build(&["jeroboam"])?;
     let (_docker, (_directory, work)) = (docker::up()?, files::temporary()?);
     let _leftovers = Cleanup::new(|| match files::read(&format!("{work}/cluster")) {
@@ -52,19 +51,18 @@ fn quickstart() -> Result<()> {
     let (api, peer) = (listeners[0].local_addr()?.to_string(), listeners[1].local_addr()?.to_string());
     drop(listeners);
     // However the commands end, the server is killed and the cluster's ID is kept.
-    let mut script =
-        "trap 'printf %s \"${cluster:-}\" >cluster; jobs -pr | xargs -r kill -KILL; wait' EXIT\nset -euxo pipefail\n".to_owned();
+    let keep = "jeroboam cluster list --retry-for 0s | awk \"/^web / {printf \\$NF}\" >cluster";
+    let mut script = format!("trap 'set +e; {keep}; jobs -pr | xargs -r kill -KILL; wait' EXIT\nset -euxo pipefail\n");
     script.extend(files::read("docs/guide/quickstart.md")?.split("```sh\n").skip(1).filter_map(|block| block.split("```").next()));
-    for (text, replacement) in [("127.0.0.1:9511", api.clone()), ("\nimage=busybox\n", format!("\nimage={BUSYBOX}\n"))] {
-        ensure!(script.contains(text), "the quickstart no longer has {text:?}");
-        script = script.replace(text, &replacement);
-    }
+    ensure!(script.contains(" busybox "), "the quickstart no longer runs busybox");
+    let script = script.replace(" busybox ", &format!(" {BUSYBOX} "));
     // An empty environment keeps the caller's proxies, OS_* variables and settings out.
     let path = format!("{}:{}", files::target("debug"), search_path());
-    let shell = cmd!("env -i HOME={work} PATH={path} JEROBOAM__API__LISTEN={api} JEROBOAM__PEER__LISTEN={peer} bash -c {script}");
+    let shell =
+        cmd!("env -i HOME={work} TMPDIR={work} PATH={path} JEROBOAM__API__LISTEN={api} JEROBOAM__PEER__LISTEN={peer} bash -c {script}");
     let output = shell.directory(&work).limit(35).read().with_context(|| files::tail(&format!("{work}/quickstart.log"), 18))?;
     say!("{output}");
-    for expected in [r#""status": "CREATE_COMPLETE""#, "\nhello\n", "\nLinux\n", ": healthy"] {
+    for expected in ["CREATE_COMPLETE", "\nhello\n", "\nLinux\n", "cluster.delete succeeded"] {
         ensure!(format!("{output}\n").contains(expected), "the quickstart's output lacks {expected:?}");
     }
     Ok(())

@@ -9,7 +9,7 @@ use crate::{
     files::{self, cache, checkout, variable},
     install, machines, members,
     services::{
-        clients,
+        clients, docker,
         keystone::Keystone,
         kubernetes::Kubernetes,
         openstack::{OpenStack, USUAL},
@@ -25,7 +25,7 @@ fn programs(name: &str) -> Result<String> {
 }
 
 pub(crate) fn console(arguments: &[&str]) -> Result<()> {
-    let suites = selection(arguments, &["pages", "keystone", "scale"])?;
+    let suites = selection(arguments, &["pages", "dev", "keystone", "scale"])?;
     install::npm()?;
     // For Playwright. The linters also run on Debian 12's Node.js 18.
     let node = install::node(20)?;
@@ -37,6 +37,8 @@ pub(crate) fn console(arguments: &[&str]) -> Result<()> {
         _keystone = Keystone::shared()?.up()?;
         variables.extend(Keystone::shared()?.variables());
     }
+    let _docker = suites.contains(&"dev").then(docker::up).transpose()?;
+    variables.push(("BUSYBOX", docker::BUSYBOX.to_owned()));
     let files = suites.iter().map(|suite| format!("tests/console/{suite}.test.js"));
     cmd!("{node} --test --test-concurrency=1 --test-reporter=spec {files...}").envs(&variables).run()
 }

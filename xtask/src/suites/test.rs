@@ -79,7 +79,7 @@ fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
 fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     tests_on_clusters(steps, variables.clone())?;
     examples_and_manual(steps)?;
-    steps.run("the web console in Chromium", || integrations::console(&["pages", "keystone"]))?;
+    steps.run("the web console in Chromium", || integrations::console(&["pages", "dev", "keystone"]))?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
     installations(steps)?;
     for commit in ["a3c8d5e", "bbea2ef"] {

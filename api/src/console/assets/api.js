@@ -2,13 +2,20 @@
 
 /**
  * @typedef {{user_id: string, user_name: string, project_id: string, project_name: string, all_projects: boolean, operator: boolean,
- *   allowed: Record<string, boolean>}} Session
+ *   allowed: Record<string, boolean>, drivers: Record<string, string[]>}} Session
  * @typedef {{uuid: string, name: string, status: string, status_reason: string | null, health_status: string | null,
  *   health_status_reason: Record<string, string>, cluster_template_id: string, master_count: number, node_count: number, project_id: string,
- *   user_id: string, api_address: string | null, coe_version: string | null, labels: Record<string, string>, created_at: string}} Cluster
- * @typedef {{uuid: string, name: string, coe: string}} Template
+ *   user_id: string, api_address: string | null, coe_version: string | null, labels: Record<string, string>, created_at: string,
+ *   flavor_id: string | null, master_flavor_id: string | null}} Cluster
+ * @typedef {{driver: string, coe: string} & Record<`has_${'own_nodes' | 'kubeconfig' | 'short_lived_credentials' | 'snapshots'}` |
+ *   `can_${'resize' | 'upgrade' | 'change' | 'run_containers'}`, boolean>} Features
+ * @typedef {{uuid: string, name: string | null, address: string | null, nodegroup: string | null, role: string, ready: boolean}} ClusterNode
+ * @typedef {{uuid: string, name: string | null, bay_uuid: string, image: string, command: string | null, status: string, memory: string | null,
+ *   environment: Record<string, string> | null, created_at: string}} Container
+ * @typedef {{uuid: string, name: string, coe: string, image_id: string, public: boolean, project_id: string, labels: Record<string, string>} &
+ *   Record<'driver' | 'flavor_id' | 'master_flavor_id' | 'keypair_id' | 'external_network_id', string | null>} Template
  * @typedef {{uuid: string, name: string, role: string, node_count: number, min_node_count: number, max_node_count: number | null,
- *   flavor_id: string | null, status: string}} NodeGroup
+ *   flavor_id: string | null, status: string, is_default: boolean}} NodeGroup
  * @typedef {{member: number, name: string, role: string, leader: boolean, up: boolean, draining: boolean, zone: string, api_address: string,
  *   program: string, started_at: string}} Member
  */
@@ -17,6 +24,9 @@
 const ROOT = new URL('../../', import.meta.url);
 const STORAGE_KEY = 'jeroboam.login';
 const TIMEOUT_MS = 30_000;
+/** Longer than a member waits for a container engine by default. */
+export const ENGINE_TIMEOUT_MS = 150_000;
+const PAGES_MAX = 10;
 
 /** Lets a read succeed without a quorum. */
 export const STALE = { 'Jeroboam-Consistency': 'stale' };
@@ -26,10 +36,12 @@ export class ApiError extends Error {
   /**
    * @param {number} status
    * @param {string} message
+   * @param {boolean} replayed whether this is the stored result of the request's idempotency key
    */
-  constructor(status, message) {
+  constructor(status, message, replayed = false) {
     super(message);
     this.status = status;
+    this.replayed = replayed;
   }
 
   /** Whether the service failed, rather than refused. A write may then have taken effect. */
@@ -55,7 +67,7 @@ export function storeLogin(login) {
   else sessionStorage.removeItem(STORAGE_KEY);
 }
 
-/** @typedef {{body?: unknown, headers?: Record<string, string>, signal?: AbortSignal, token?: string}} Options */
+/** @typedef {{body?: unknown, headers?: Record<string, string>, signal?: AbortSignal, token?: string, timeoutMs?: number}} Options */
 
 /**
  * Sends a request without a time limit, and returns its successful response.
@@ -83,7 +95,8 @@ export async function open(method, path, { body, headers, signal, token = stored
   const fault = await response.json().catch(() => null);
   // A load balancer's error page is not JSON.
   if (!fault && response.status >= 500) throw new ApiError(0, `A proxy answered ${response.status}.`);
-  throw new ApiError(response.status, fault?.errors?.[0]?.detail ?? fault?.error?.message ?? `The server answered ${response.status}.`);
+  const message = fault?.errors?.[0]?.detail ?? fault?.error?.message ?? `The server answered ${response.status}.`;
+  throw new ApiError(response.status, message, response.headers.has('Jeroboam-Replayed'));
 }
 
 /** @returns {never} */
@@ -99,7 +112,7 @@ function noResponse() {
  * @returns {Promise<any>}
  */
 export async function request(method, path, options = {}) {
-  const signal = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(options.signal ? [options.signal] : [])]);
+  const signal = AbortSignal.any([AbortSignal.timeout(options.timeoutMs ?? TIMEOUT_MS), ...(options.signal ? [options.signal] : [])]);
   const response = await open(method, path, { ...options, signal });
   return response.status === 204 ? null : response.json().catch(noResponse);
 }
@@ -107,7 +120,7 @@ export async function request(method, path, options = {}) {
 /**
  * Returns a function that sends writes. Repeating a write whose outcome is unknown reuses its idempotency key, so it takes effect once.
  */
-export function createWriter() {
+export function createWriter(timeoutMs = TIMEOUT_MS) {
   /** @type {Map<string, string>} */
   const keys = new Map();
   /**
@@ -121,12 +134,28 @@ export function createWriter() {
     const key = keys.get(write) ?? crypto.getRandomValues(new Uint32Array(4)).join('-');
     keys.delete(write);
     try {
-      return await request(method, path, { body, headers: { 'Idempotency-Key': key } });
+      return await request(method, path, { body, timeoutMs, headers: { 'Idempotency-Key': key } });
     } catch (error) {
-      if (error instanceof ApiError && error.unavailable) keys.set(write, key);
+      if (error instanceof ApiError && error.unavailable && !error.replayed) keys.set(write, key);
       throw error;
     }
   };
+}
+
+/**
+ * Reads the first pages of a list.
+ * @param {(path: string) => Promise<any>} get it may return null for a list that is hidden
+ * @param {string} path below `v1/`, with a query
+ * @returns {Promise<{rows: any[], isWhole: boolean}>}
+ */
+export async function listAll(get, path, pages = PAGES_MAX) {
+  const [rows, key = ''] = [/** @type {any[]} */ ([]), path.split(/[/?]/)[0]];
+  for (let page = 0; page < pages; page += 1) {
+    const response = await get(`v1/${path}${page > 0 ? `&marker=${rows.at(-1).uuid}` : ''}`);
+    rows.push(...(response?.[key] ?? []));
+    if (!response?.next) return { rows, isWhole: response !== null };
+  }
+  return { rows, isWhole: false };
 }
 
 /** Makes the reads of one refresh. They are linearizable, or stale if the member has no quorum. */

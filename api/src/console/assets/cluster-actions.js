@@ -1,104 +1,87 @@
 // The actions on clusters. A page changes only when the API reports the change.
 
-import { createWriter, request } from './api.js';
-import { openDialog, toast } from './dialog.js';
+import { createWriter, listAll, request } from './api.js';
+import { accepted, openDialog } from './dialog.js';
 import { h, patch } from './dom.js';
-import { errorText, words } from './format.js';
-import { announce } from './live.js';
+import { errorText } from './format.js';
+import { given, pairsField, parsePairs, patchOf, textField } from './inputs.js';
+import { openPlanDialog } from './plan.js';
 import { clusterHref, field } from './widgets.js';
 
-/** @import { Cluster, NodeGroup, Template } from './api.js' */
-
-const TEMPLATE_PAGES_MAX = 10;
-
-/** @param {string} message */
-function accepted(message) {
-  toast(message);
-  announce();
-}
-
-/** @returns {Promise<Template[]>} */
-async function loadTemplates() {
-  const templates = [];
-  for (let page = 0, marker = ''; page < TEMPLATE_PAGES_MAX; page += 1) {
-    const response = await request('GET', `v1/clustertemplates?sort_key=name${marker}`);
-    templates.push(...response.clustertemplates);
-    if (!response.next) break;
-    marker = `&marker=${templates.at(-1).uuid}`;
-  }
-  return templates;
-}
+/** @import { Cluster, Features, Session, Template } from './api.js' */
 
 /**
- * Parses one `key=value` per line.
- * @param {string} text
+ * A choice among the templates, which loads them.
+ * @param {(template: Template) => boolean} fits
  */
-function parseLabels(text) {
-  const labels = new Map();
-  for (const line of text.split('\n').map((line) => line.trim()).filter(Boolean)) {
-    const [, key, value] = /^([^=]+?)\s*=\s*(.*)$/.exec(line) ?? [];
-    if (key === undefined) throw new Error(`The label “${line}” must have the form key=value`);
-    if (labels.has(key)) throw new Error(`The label “${key}” is given twice`);
-    labels.set(key, value);
-  }
-  return Object.fromEntries(labels);
+function templateField(fits) {
+  const [choice, remark] = [h('select', { name: 'template', required: true }, h('option', { value: '' }, 'Loading…')), h('small')];
+  listAll((path) => request('GET', path), 'clustertemplates?sort_key=name').then(({ rows }) => {
+    const options = rows.filter(fits).map(({ uuid, name, coe }) => h('option', { value: uuid }, `${name} (${coe})`));
+    patch(choice, options.length > 0 ? options : h('option', { value: '' }, 'No suitable template'));
+    if (options.length === 0) patch(remark, h('a', { href: '#/templates' }, 'Create a template'));
+  }, (error) => patch(choice, h('option', { value: '' }, errorText(error))));
+  return h('div', {}, field('Template', choice), remark);
 }
 
-export async function openCreateDialog() {
-  const write = createWriter();
-  const template = h('select', { name: 'template', required: true }, h('option', { value: '' }, 'Loading…'));
-  openDialog({
+function batchField() {
+  return textField('Nodes at a time', 'batch', { type: 'number', min: 1 }, 'Optional. The default is 1.');
+}
+
+export function openCreateDialog() {
+  openPlanDialog({
     title: 'Create cluster',
     action: 'Create',
     fields: [
-      field('Name', h('input', { name: 'name', required: true, autocomplete: 'off', spellcheck: 'false' })),
-      field('Template', template),
+      textField('Name', 'name', { required: true }),
+      templateField(() => true),
       h('div', { class: 'pair' },
-        field('Masters', h('input', { name: 'masters', type: 'number', required: true, min: 1, step: 2, value: 1 })),
-        field('Workers', h('input', { name: 'workers', type: 'number', required: true, min: 0, value: 1 }))),
-      field('Key pair', h('input', { name: 'keypair', autocomplete: 'off' }), 'Optional. The default is the template’s.'),
-      field('Labels', h('textarea', { name: 'labels', rows: 2, spellcheck: 'false' }), 'Optional. One key=value per line, added to the template’s.'),
+        textField('Masters', 'master_count', { type: 'number', required: true, min: 1, step: 2, value: 1 }),
+        textField('Workers', 'node_count', { type: 'number', required: true, min: 0, value: 1 })),
+      textField('Key pair', 'keypair', {}, 'Optional. The default is the template’s.'),
+      pairsField('Labels', 'labels', 'Optional. One key=value per line, added to the template’s.'),
     ],
-    async submit({ name = '', template, masters, workers, keypair = '', labels = '' }) {
-      const { uuid } = await write('POST', 'v1/clusters', {
-        name: name.trim(),
-        cluster_template_id: template,
-        master_count: Number(masters),
-        node_count: Number(workers),
-        ...(keypair.trim() && { keypair: keypair.trim() }),
-        ...(labels.trim() && { labels: parseLabels(labels), merge_labels: true }),
-      });
-      accepted(`Creating ${name}.`);
-      location.hash = clusterHref(uuid);
-    },
+    build: ({ template, labels, ...values }) =>
+      ['POST', 'v1/clusters', { ...given(values), cluster_template_id: template, ...(labels?.trim() && { labels: parsePairs(labels), merge_labels: true }) }],
+    message: 'Creating the cluster.',
+    done: ({ uuid }) => (location.hash = clusterHref(uuid)),
   });
-  try {
-    const options = (await loadTemplates()).map(({ uuid, name, coe }) => h('option', { value: uuid }, `${name} (${coe})`));
-    patch(template, options.length > 0 ? options : h('option', { value: '' }, 'No templates: create one first'));
-  } catch (error) {
-    patch(template, h('option', { value: '' }, errorText(error)));
-  }
 }
 
 /**
  * @param {Cluster} cluster
- * @param {NodeGroup[]} groups
+ * @param {Features} features
  */
-export function openResizeDialog(cluster, groups) {
-  const write = createWriter();
-  const first = groups.find((group) => group.role !== 'master');
-  const options = groups.map((group) => h('option', { value: group.uuid, selected: group === first }, group.name));
-  const choice = h('select', { name: 'group' }, options);
-  const size = h('input', { name: 'size', type: 'number', required: true, min: 0, value: first?.node_count, autofocus: true });
-  choice.addEventListener('change', () => (size.value = String(groups[choice.selectedIndex]?.node_count)));
-  openDialog({
-    title: `Resize ${cluster.name}`,
-    action: 'Resize',
-    fields: [field('Node group', choice), field('Nodes', size, 'A smaller number deletes nodes.')],
-    async submit(values) {
-      await write('POST', `v1/clusters/${cluster.uuid}/actions/resize`, { nodegroup: values.group, node_count: Number(values.size) });
-      accepted(`Resizing ${cluster.name}.`);
-    },
+export function openUpgradeDialog(cluster, { coe, driver }) {
+  /** @param {Template} template */
+  const fits = (template) => template.coe === coe && (template.driver ?? driver) === driver;
+  openPlanDialog({
+    title: `Upgrade ${cluster.name}`,
+    action: 'Upgrade',
+    // After a failure, the cluster's own template undoes the upgrade.
+    fields: [templateField((template) => fits(template) && (template.uuid !== cluster.cluster_template_id || cluster.status.endsWith('FAILED'))), batchField()],
+    build: ({ template, batch }) => ['POST', `v1/clusters/${cluster.uuid}/actions/upgrade`, given({ cluster_template: template, max_batch_size: batch })],
+    message: `Upgrading ${cluster.name}.`,
+  });
+}
+
+/** @param {Cluster} cluster */
+export function openChangeDialog(cluster) {
+  // After a failure, sending the cluster's own settings undoes the change.
+  const current = cluster.status.endsWith('FAILED') ? { ...cluster, labels: null } : cluster;
+  openPlanDialog({
+    title: `Change ${cluster.name}`,
+    action: 'Change',
+    fields: [
+      h('div', { class: 'pair' },
+        textField('Worker flavor', 'flavor_id', { value: cluster.flavor_id }),
+        textField('Master flavor', 'master_flavor_id', { value: cluster.master_flavor_id })),
+      pairsField('Labels', 'labels', 'One key=value per line. They select add-ons, options and the maintenance window.', cluster.labels),
+      batchField(),
+    ],
+    build: ({ batch, labels, ...values }) =>
+      ['PATCH', `v1/clusters/${cluster.uuid}?${new URLSearchParams(given({ max_batch_size: batch }))}`, patchOf(current, { ...values, labels: parsePairs(labels) })],
+    message: `Changing ${cluster.name}.`,
   });
 }
 
@@ -112,7 +95,7 @@ export function openDeleteDialog(cluster) {
     danger: true,
     fields: [
       h('p', {}, 'This deletes the cluster’s nodes and everything that runs on them. It cannot be undone.'),
-      field('Type the cluster’s name to confirm', h('input', { name: 'confirmation', required: true, autocomplete: 'off' })),
+      textField('Type the cluster’s name to confirm', 'confirmation', { required: true }),
     ],
     async submit({ confirmation }) {
       if (confirmation?.trim() !== name) throw new Error(`The name is ${name}`);
@@ -122,29 +105,35 @@ export function openDeleteDialog(cluster) {
   });
 }
 
-/** @param {{operation: string, kind: string}} failed */
-export function openRetryDialog({ operation, kind }) {
-  const write = createWriter();
-  openDialog({
-    title: `Retry: ${words(kind).toLowerCase()}`,
-    action: 'Retry',
-    fields: [h('p', {}, 'This starts a new operation with the same request.')],
-    async submit() {
-      await write('POST', `v1/operations/${operation}/retry`);
-      accepted('Retrying.');
-    },
-  });
+/**
+ * @param {Cluster} cluster
+ * @param {string} [role] of short-lived credentials
+ */
+async function downloadKubeconfig(cluster, role) {
+  const config = await request('GET', `v1/clusters/${cluster.uuid}/kubeconfig?${new URLSearchParams(given({ role }))}`);
+  const href = URL.createObjectURL(new Blob([JSON.stringify(config, null, 2)], { type: 'application/octet-stream' }));
+  h('a', { href, download: `${cluster.name || cluster.uuid}.kubeconfig` }).click();
+  // Some browsers start the download after this task has ended.
+  setTimeout(() => URL.revokeObjectURL(href), 10_000);
 }
 
-/** @param {Cluster} cluster */
-export async function downloadKubeconfig(cluster) {
-  try {
-    const config = await request('GET', `v1/clusters/${cluster.uuid}/kubeconfig`);
-    const href = URL.createObjectURL(new Blob([JSON.stringify(config, null, 2)], { type: 'application/octet-stream' }));
-    h('a', { href, download: `${cluster.name || cluster.uuid}.kubeconfig` }).click();
-    // Some browsers start the download after this task has ended.
-    setTimeout(() => URL.revokeObjectURL(href), 10_000);
-  } catch (error) {
-    toast(errorText(error), 'bad');
-  }
+/**
+ * Returns the function that gets a kubeconfig, if the user can have one.
+ * @param {Cluster} cluster
+ * @param {Features} features
+ * @param {Session['allowed']} allowed
+ */
+export function kubeconfigAction(cluster, features, allowed) {
+  if (!features.has_kubeconfig || cluster.api_address === null) return undefined;
+  const roles = ['viewer', 'admin'].filter((role) => features.has_short_lived_credentials && allowed[`credential:${role}`]);
+  if (roles.length === 0) return allowed['certificate:create'] ? () => downloadKubeconfig(cluster) : undefined;
+  return () => openDialog({
+    title: 'Download kubeconfig',
+    action: 'Download',
+    fields: [field('Access', h('select', { name: 'role' },
+      roles.map((role) => h('option', { value: role }, `Short-lived: ${role}`)),
+      allowed['certificate:create'] && h('option', { value: '' }, 'An administrator’s key that lasts for years')),
+    'With short-lived access, kubectl runs jeroboam, which logs in with your cloud credentials.')],
+    submit: ({ role }) => downloadKubeconfig(cluster, role),
+  });
 }

@@ -77,8 +77,8 @@ function view({ clusters, hasPrevious, hasNext }, query, session) {
     [sortLink('Name', 'name'), (cluster) => h('a', { class: 'name', href: clusterHref(cluster.uuid) }, cluster.name || cluster.uuid), sorted('name')],
     ['Status', (cluster) => statusBadge(cluster.status)],
     ['Health', (cluster) => statusBadge(cluster.health_status)],
-    ['Masters', (cluster) => cluster.master_count],
-    ['Workers', (cluster) => cluster.node_count],
+    ['Masters requested', (cluster) => cluster.master_count],
+    ['Workers requested', (cluster) => cluster.node_count],
     session.all_projects && ['Project', (cluster) => h('code', {}, cluster.project_id)],
     [sortLink('Created', 'created'), (cluster) => relativeTime(cluster.created_at), sorted('created')],
   ]);

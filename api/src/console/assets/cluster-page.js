@@ -1,18 +1,22 @@
-// One cluster: its details, nodes, operations and events.
+// One cluster: its details and its parts, operations and events.
 
-import { downloadKubeconfig, openDeleteDialog, openResizeDialog, openRetryDialog } from './cluster-actions.js';
+import { kubeconfigAction, openChangeDialog, openDeleteDialog, openUpgradeDialog } from './cluster-actions.js';
+import { CONTAINERS_MAX, containerCard } from './containers.js';
+import { openConfirmDialog } from './dialog.js';
 import { h } from './dom.js';
 import { dateTime, duration, words } from './format.js';
 import { keepFresh } from './live.js';
-import { badge, card, emptyState, notice, relativeTime, statusBadge, table } from './widgets.js';
+import { groupCard, openResizeDialog, resizable } from './node-groups.js';
+import { snapshotCard } from './snapshots.js';
+import { badge, button, chips, detailCard, emptyState, listCard, notice, relativeTime, statusBadge, table } from './widgets.js';
 
-/** @import { Cluster, NodeGroup, Reader, Session, Template } from './api.js' */
-/** @import { Child } from './dom.js' */
+/** @import { Cluster, ClusterNode, Container, Features, NodeGroup, Reader, Session, Template } from './api.js' */
+/** @import { Snapshot } from './snapshots.js' */
 /**
- * @typedef {{uuid: string, name: string | null, address: string | null, nodegroup: string | null, role: string, ready: boolean}} ClusterNode
  * @typedef {{name: string, outcome: string, attempts: number, reason: string | null, begun_ms: number, ended_ms: number | null}} Step
  * @typedef {{operation: string, kind: string, state: string, reason: string | null, stuck: string | null, container: string | null,
- *   workload: string | null, accepted_ms: number, ended_ms: number | null, request_id: string, steps: Step[]}} Operation
+ *   workload: string | null, accepted_ms: number, ended_ms: number | null, request_id: string, steps: Step[],
+ *   roll: {paused: boolean, done: number, batch: string[], waiting: string[]} | null}} Operation
  * @typedef {{id: string, time: string, type: string, detail: string, reason: string | null}} ClusterEvent
  */
 
@@ -47,8 +51,8 @@ async function loadEvents(reader, path, known) {
  */
 async function loadCluster(reader, uuid, knownEvents) {
   const path = `v1/clusters/${uuid}`;
-  /** @type {Cluster} */
-  const cluster = await reader.get(path);
+  /** @type {[Cluster, Features]} */
+  const [cluster, features] = await Promise.all([reader.get(path), reader.get(`console/clusters/${uuid}`)]);
   /** @type {[Template | null, {nodegroups: NodeGroup[]} | null, {nodes: ClusterNode[]} | null, {operations: Operation[]} | null]} */
   const [template, groups, nodes, operations] = await Promise.all([
     reader.getIfAllowed(`v1/clustertemplates/${cluster.cluster_template_id}`),
@@ -56,74 +60,68 @@ async function loadCluster(reader, uuid, knownEvents) {
     reader.getIfAllowed(`${path}/nodes?limit=${NODES_MAX}`),
     reader.getIfAllowed(`${path}/operations?limit=${OPERATIONS_MAX}`),
   ]);
-  const events = await loadEvents(reader, path, knownEvents);
-  return { cluster, template, groups: groups?.nodegroups, nodes: nodes?.nodes, operations: operations?.operations, events };
+  /** @type {[{snapshots: Snapshot[]} | null, {containers: Container[]} | null]} */
+  const [snapshots, containers] = await Promise.all([
+    features.has_snapshots ? reader.getIfAllowed(`${path}/snapshots`) : null,
+    features.coe === 'kubernetes' ? null : reader.getIfAllowed(`v1/containers?bay_ident=${uuid}&sort_dir=desc&limit=${CONTAINERS_MAX}`),
+  ]);
+  const parts = { groups: groups?.nodegroups, nodes: nodes?.nodes, snapshots: snapshots?.snapshots, containers: containers?.containers };
+  return { cluster, features, template, ...parts, operations: operations?.operations, events: await loadEvents(reader, path, knownEvents) };
 }
 
 /** @typedef {Awaited<ReturnType<typeof loadCluster>>} ClusterData */
 
 /**
- * @param {ClusterData} data
- * @param {Session} session
+ * @param {Operation} operation the cluster's latest
+ * @param {Session['allowed']} allowed
  */
-function heading({ cluster, template, groups, operations }, { allowed, project_id }) {
-  // Only the cluster's latest operation can be retried.
+function operationButtons({ operation, kind, state, roll }, allowed) {
+  /** @type {(action: string, text: string, style?: string) => Node} */
+  const offer = (action, text, style) => button(action, () => openConfirmDialog({
+    title: `${action}: ${words(kind).toLowerCase()}`, action, text, method: 'POST', path: `v1/operations/${operation}/${action === 'Abort' ? 'cancel' : action.toLowerCase()}`,
+  }), { style });
+  const isOpen = state === 'OPEN';
+  return [
+    allowed['operation:retry'] && RETRYABLE.includes(state) && offer('Retry', 'This starts a new operation with the same request.', 'primary'),
+    allowed['operation:pause'] && isOpen && roll?.paused === true && offer('Resume', 'The next batch of nodes starts.', 'primary'),
+    allowed['operation:pause'] && isOpen && roll?.paused === false && roll.waiting.length > 0 && offer('Pause', 'The running batch of nodes ends, and no other starts.'),
+    allowed['operation:cancel'] && isOpen && kind !== 'cluster.delete' && offer('Abort', 'The operation fails. Its finished steps are not undone.'),
+  ];
+}
+
+/**
+ * @param {ClusterData} data
+ * @param {Session['allowed']} allowed
+ * @param {Session['allowed']} inProject
+ */
+function heading({ cluster, features, groups, operations }, allowed, inProject) {
   const latest = operations?.find((operation) => !operation.container && !operation.workload);
-  /** @type {(label: string, onclick: () => unknown, style?: string) => Node} */
-  const button = (label, onclick, style) => h('button', { onclick, class: style, 'data-key': label }, label);
-  const hasKubeconfig = cluster.api_address !== null && (template?.coe ?? 'kubernetes') === 'kubernetes';
   const health = (cluster.health_status ?? 'UNKNOWN') === 'UNKNOWN' ? 'HEALTH_UNKNOWN' : cluster.health_status;
-  // As in Magnum, even an administrator resizes only the clusters of its own project.
-  const resizable = groups && cluster.project_id === project_id;
+  const [kubeconfig, sized] = [kubeconfigAction(cluster, features, allowed), resizable(groups ?? [], features)];
   return h('div', { class: 'heading' },
     h('div', { class: 'title' }, h('h1', {}, cluster.name || cluster.uuid), statusBadge(cluster.status), statusBadge(health)),
     h('div', { class: 'buttons' },
-      allowed['operation:retry'] && latest && RETRYABLE.includes(latest.state) && button('Retry', () => openRetryDialog(latest), 'primary'),
-      allowed['certificate:create'] && hasKubeconfig && button('Download kubeconfig', () => downloadKubeconfig(cluster)),
-      allowed['cluster:resize'] && resizable && button('Resize', () => openResizeDialog(cluster, groups)),
-      allowed['cluster:delete'] && button('Delete', () => openDeleteDialog(cluster), 'caution')));
+      latest && operationButtons(latest, allowed),
+      kubeconfig && button('Download kubeconfig', kubeconfig),
+      inProject['cluster:resize'] && sized.length > 0 && button('Resize', () => openResizeDialog(cluster, sized)),
+      allowed['cluster:update'] && features.can_change && button('Change', () => openChangeDialog(cluster)),
+      allowed['cluster:upgrade'] && features.can_upgrade && button('Upgrade', () => openUpgradeDialog(cluster, features)),
+      allowed['cluster:delete'] && cluster.status !== 'DELETE_IN_PROGRESS' && button('Delete', () => openDeleteDialog(cluster), { style: 'caution' })));
 }
 
 /** @param {ClusterData} data */
-function details({ cluster, template }) {
-  /** @param {Record<string, string>} map */
-  const pairs = (map) => Object.entries(map).map(([key, value]) => h('code', { class: 'chip' }, `${key}=${value}`));
-  /** @type {[string, Child | Child[]][]} */
-  const rows = [
+function details({ cluster, features, template }) {
+  return detailCard([
     ['Template', template?.name ?? cluster.cluster_template_id],
-    ['Engine', [template?.coe, cluster.coe_version].filter(Boolean).join(' ')],
+    ['Engine', [features.coe, cluster.coe_version].filter(Boolean).join(' ')],
+    ['Driver', features.driver],
     ['API address', cluster.api_address && h('code', {}, cluster.api_address)],
     ['Created', dateTime(cluster.created_at)],
     ['ID', h('code', {}, cluster.uuid)],
     ['Project', h('code', {}, cluster.project_id)],
     ['Creator', h('code', {}, cluster.user_id)],
-    ['Labels', pairs(cluster.labels)],
-    ['Health checks', pairs(cluster.health_status_reason)],
-  ];
-  const given = rows.filter(([, value]) => (Array.isArray(value) ? value.length > 0 : value));
-  return card('Details', null, h('dl', { class: 'details' }, given.map(([term, value]) => h('div', {}, h('dt', {}, term), h('dd', {}, value)))));
-}
-
-/**
- * @template Row
- * @param {string} title
- * @param {Row[] | undefined} rows undefined if the policy hides them
- * @param {string | false} remark
- * @param {(rows: Row[]) => Child | Child[]} content
- */
-function listCard(title, rows, remark, content) {
-  const reason = rows ? `No ${title.toLowerCase()}.` : 'The policy does not let you see these.';
-  return card(title, remark, rows?.length ? content(rows) : h('p', { class: 'none' }, reason));
-}
-
-/** @param {NodeGroup[]} groups */
-function groupTable(groups) {
-  return table(groups, (group) => group.uuid, [
-    ['Name', (group) => group.name],
-    ['Role', (group) => group.role],
-    ['Nodes', (group) => group.node_count],
-    ['Flavor', (group) => group.flavor_id],
-    ['Status', (group) => statusBadge(group.status)],
+    ['Labels', chips(cluster.labels)],
+    ['Health checks', chips(cluster.health_status_reason)],
   ]);
 }
 
@@ -165,18 +163,21 @@ function eventTable(events) {
  * @param {ClusterData} data
  * @param {Session} session
  */
-function view(data, session) {
-  const { cluster, groups, nodes, operations, events } = data;
+function view(data, { allowed, project_id }) {
+  const { cluster, features, nodes, operations, events } = data;
+  // As in Magnum, even an administrator resizes only the clusters of its own project. The same holds for their parts.
+  const inProject = cluster.project_id === project_id ? allowed : {};
   const problem = !cluster.status.endsWith('COMPLETE') && cluster.status_reason;
   const eventRemark = events?.complete === false ? 'Still reading newer events' : events?.latest.length === EVENTS_MAX && `The latest ${EVENTS_MAX}`;
   return [
-    heading(data, session),
+    heading(data, allowed, inProject),
     h('div', { class: 'problem' }, problem ? notice(cluster.status.endsWith('FAILED') ? 'bad' : 'warn', problem) : null),
     details(data),
+    features.coe !== 'kubernetes' && containerCard(data, inProject),
+    features.has_own_nodes && groupCard({ ...data, nodes: nodes?.length === NODES_MAX ? undefined : nodes }, inProject),
+    features.has_snapshots && snapshotCard(data, inProject),
     h('div', { class: 'columns' },
-      h('div', { class: 'stack' },
-        listCard('Node groups', groups, false, groupTable),
-        listCard('Nodes', nodes, nodes?.length === NODES_MAX && `The first ${NODES_MAX}`, nodeTable)),
+      listCard('Nodes', nodes, nodes?.length === NODES_MAX && `The first ${NODES_MAX}`, nodeTable),
       listCard('Operations', operations, operations?.length === OPERATIONS_MAX && `The latest ${OPERATIONS_MAX}`, (all) => all.map(operationRow))),
     listCard('Events', events?.latest, eventRemark, eventTable),
   ];

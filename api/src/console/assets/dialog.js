@@ -1,11 +1,13 @@
 // Forms that send a request, and the modal dialog around them.
 
+import { ENGINE_TIMEOUT_MS, createWriter } from './api.js';
 import { h, patch } from './dom.js';
 import { errorText } from './format.js';
-import { notice } from './widgets.js';
+import { announce } from './live.js';
+import { notice, toast } from './widgets.js';
 
 /** @import { Child } from './dom.js' */
-/** @typedef {(values: Record<string, string>) => Promise<void>} Submit */
+/** @typedef {(values: Record<string, string>) => Promise<boolean | void>} Submit */
 
 /**
  * Builds a form that shows the error of `submit` and keeps the user's input.
@@ -32,7 +34,7 @@ export function requestForm(fields, buttons, submit) {
 }
 
 /**
- * Opens a dialog that closes when `submit` succeeds.
+ * Opens a dialog that closes when `submit` succeeds, unless that returns false.
  * @param {{title: string, action: string, danger?: boolean, fields: Child[], submit: Submit}} options
  */
 export function openDialog({ title, action, danger = false, fields, submit }) {
@@ -40,7 +42,7 @@ export function openDialog({ title, action, danger = false, fields, submit }) {
   const cancel = h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel');
   const form = requestForm(fields, [cancel, h('button', { class: danger ? 'danger' : 'primary' }, action)], async (values) => {
     try {
-      await submit(values);
+      if ((await submit(values)) === false) return;
     } catch (error) {
       // The user may have closed the dialog while the request was running.
       if (!dialog.open) toast(`${title}: ${errorText(error)}`, 'bad');
@@ -52,15 +54,31 @@ export function openDialog({ title, action, danger = false, fields, submit }) {
   dialog.addEventListener('close', () => dialog.remove());
   document.body.append(dialog);
   dialog.showModal();
+  return dialog;
 }
 
 /**
- * Reports the outcome of an action for a few seconds.
- * @param {string} text
- * @param {import('./widgets.js').Tone} tone
+ * Asks before it sends a request without a body.
+ * @param {{title: string, action: string, danger?: boolean, text: string, method: string, path: string, done?: () => unknown}} options
  */
-export function toast(text, tone = 'good') {
-  const message = notice(tone, text);
-  document.querySelector('.toasts')?.append(message);
-  setTimeout(() => message.remove(), tone === 'bad' ? 15_000 : 5000);
+export function openConfirmDialog({ text, method, path, done, ...options }) {
+  const write = createWriter(ENGINE_TIMEOUT_MS);
+  openDialog({
+    ...options,
+    fields: [h('p', {}, text)],
+    async submit() {
+      await write(method, path);
+      accepted(`${options.title}: accepted.`);
+      done?.();
+    },
+  });
+}
+
+/**
+ * Reports an accepted request, and reloads the page.
+ * @param {string} message
+ */
+export function accepted(message) {
+  toast(message);
+  announce();
 }

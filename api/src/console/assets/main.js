@@ -3,18 +3,21 @@
 import { ApiError, loginEvents, request, storeLogin, storedLogin } from './api.js';
 import { clusterList } from './cluster-list.js';
 import { clusterPage } from './cluster-page.js';
+import { containerPage } from './container-page.js';
 import { h, patch } from './dom.js';
 import { errorText } from './format.js';
 import { watch } from './live.js';
 import { logOut, showLogin } from './login.js';
 import { overview } from './overview.js';
+import { quotaPage } from './quotas.js';
+import { templateList } from './templates.js';
 import { badge, emptyState } from './widgets.js';
 
 /** @import { Session } from './api.js' */
 /** @typedef {{content: Node[], setQuery?: (query: URLSearchParams) => void}} Page */
 
 const THEME_KEY = 'jeroboam.theme';
-const CLUSTER_PATH = /^\/clusters\/([0-9a-f-]{36})$/;
+const OBJECT_PATH = /^\/(clusters|containers)\/([0-9a-f-]{36})$/;
 
 /** @type {Record<import('./live.js').Connection, [import('./widgets.js').Tone, string]>} */
 const CONNECTIONS = {
@@ -59,8 +62,10 @@ async function leave() {
  * @returns {Page}
  */
 function createPage(path, session, signal) {
-  const cluster = CLUSTER_PATH.exec(path)?.[1];
-  if (cluster) return clusterPage(cluster, session, signal);
+  const [, collection, uuid] = OBJECT_PATH.exec(path) ?? [];
+  if (uuid) return (collection === 'clusters' ? clusterPage : containerPage)(uuid, session, signal);
+  if (path === '/templates') return templateList(session, signal);
+  if (path === '/quotas') return quotaPage(session, signal);
   if (path === '/clusters') return clusterList(session, signal);
   if (path === '/overview' && session.operator) return overview(signal);
   return { content: [emptyState('No such page', h('a', { href: '#/clusters' }, 'Go to the clusters'))] };
@@ -70,7 +75,7 @@ function createPage(path, session, signal) {
 function showConsole(session) {
   login = new AbortController();
   const { signal } = login;
-  const links = [...(session.operator ? ['Overview'] : []), 'Clusters'].map((name) => h('a', { href: `#/${name.toLowerCase()}` }, name));
+  const links = [...(session.operator ? ['Overview'] : []), 'Clusters', 'Templates', 'Quotas'].map((name) => h('a', { href: `#/${name.toLowerCase()}` }, name));
   const connection = h('span', { role: 'status', 'aria-label': 'Connection' });
   const main = h('main', { class: 'page stack', tabindex: -1 });
   document.body.replaceChildren(

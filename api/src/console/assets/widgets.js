@@ -1,16 +1,16 @@
 // Elements that several pages use.
 
 import { h } from './dom.js';
-import { ago, dateTime, words } from './format.js';
+import { ago, dateTime, errorText, words } from './format.js';
 
 /** @import { Attributes, Child } from './dom.js' */
 /** @typedef {'good' | 'busy' | 'warn' | 'bad' | 'neutral'} Tone Each tone has a shape as well as a colour. */
 
 /** @type {[RegExp, Tone][]} */
 const TONES = [
-  [/(COMPLETE|SUCCEEDED|^HEALTHY)$/i, 'good'],
-  [/(IN_PROGRESS|OPEN|BEGUN)$/i, 'busy'],
-  [/FAILED$/i, 'bad'],
+  [/(COMPLETE|SUCCEEDED|^HEALTHY|^READY|^RUNNING)$/i, 'good'],
+  [/(IN_PROGRESS|OPEN|BEGUN|CREATING|DELETING)$/i, 'busy'],
+  [/(FAILED|^ERROR)$/i, 'bad'],
   [/^UNHEALTHY$/i, 'warn'],
 ];
 
@@ -59,14 +59,59 @@ export function card(title, aside, ...content) {
 
 /**
  * @template Row
+ * @param {string} title
+ * @param {Row[] | undefined} rows undefined if the policy hides them
+ * @param {Child} aside
+ * @param {(rows: Row[]) => Child | Child[]} content
+ */
+export function listCard(title, rows, aside, content) {
+  const reason = rows ? `No ${title.toLowerCase()}.` : 'The policy does not let you see these.';
+  return card(title, aside, rows?.length ? content(rows) : h('p', { class: 'none' }, reason));
+}
+
+/** @param {[string, Child | Child[]][]} rows those without a value are left out */
+export function detailCard(rows) {
+  const given = rows.filter(([, value]) => (Array.isArray(value) ? value.length > 0 : value));
+  return card('Details', null, h('dl', { class: 'details' }, given.map(([term, value]) => h('div', {}, h('dt', {}, term), h('dd', {}, value)))));
+}
+
+/** @param {Record<string, string> | null} pairs */
+export function chips(pairs) {
+  return Object.entries(pairs ?? {}).map(([key, value]) => h('code', { class: 'chip' }, `${key}=${value}`));
+}
+
+/**
+ * A button that reports the failure of its action.
+ * @param {string} label
+ * @param {() => unknown} act
+ * @param {{of?: string, style?: string}} options `of` names the object in a list, for screen readers
+ */
+export function button(label, act, { of, style } = {}) {
+  const onclick = () => Promise.resolve().then(act).catch((error) => toast(errorText(error), 'bad'));
+  return h('button', { onclick, class: style, 'data-key': label, 'aria-label': of && `${label} ${of}` }, label);
+}
+
+/**
+ * The buttons of a table's row, or false if it has none.
+ * @param {...Child} buttons
+ */
+export function actions(...buttons) {
+  return buttons.some(Boolean) && h('div', { class: 'actions' }, buttons);
+}
+
+/**
+ * A column is left out if all of its cells are false. On a phone, each row is a block, whose cells are labelled by `data-label`.
+ * @template Row
  * @param {Row[]} rows
  * @param {(row: Row) => string | number} key
  * @param {([Child, (row: Row) => Child | Child[], Attributes?] | false)[]} columns heading, cell, and attributes of the heading
  */
 export function table(rows, key, columns) {
-  const shown = columns.filter((column) => column !== false);
-  const head = h('tr', {}, shown.map(([heading, , attributes]) => h('th', { scope: 'col', ...attributes }, heading)));
-  const body = rows.map((row) => h('tr', { 'data-key': key(row) }, shown.map(([, cell]) => h('td', {}, cell(row) ?? '–'))));
+  const filled = columns.filter((column) => column !== false).map(([heading, cell, attributes]) => ({ heading, attributes, cells: rows.map((row) => cell(row)) }));
+  const shown = filled.filter(({ cells }) => cells.some((cell) => cell !== false));
+  const head = h('tr', {}, shown.map(({ heading, attributes }) => h('th', { scope: 'col', ...attributes }, heading)));
+  const body = rows.map((row, index) => h('tr', { 'data-key': key(row) }, shown.map(({ heading, cells }) =>
+    h('td', { 'data-label': heading instanceof Node ? heading.textContent : heading }, cells[index] ?? '–'))));
   return h('div', { class: 'scroll' }, h('table', {}, h('thead', {}, head), h('tbody', {}, body)));
 }
 
@@ -90,4 +135,17 @@ export function field(label, control, hint) {
   if (hint) control.setAttribute('aria-describedby', `${control.id}-hint`);
   const help = hint && h('small', { id: `${control.id}-hint` }, hint);
   return h('div', { class: 'field' }, h('label', { for: control.id }, label), control, help);
+}
+
+/**
+ * Reports the outcome of an action for a few seconds.
+ * @param {string} text
+ * @param {Tone} tone
+ */
+export function toast(text, tone = 'good') {
+  const message = notice(tone, text);
+  // On a phone, several would cover the page. A failure stays until it expires.
+  for (const earlier of document.querySelectorAll('.toasts > :not(.bad)')) earlier.remove();
+  document.querySelector('.toasts')?.append(message);
+  setTimeout(() => message.remove(), tone === 'bad' ? 15_000 : 5000);
 }

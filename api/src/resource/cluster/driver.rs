@@ -96,6 +96,17 @@ fn select<'a>(template: &'a TemplateSpec, settings: &'a Settings, announced: &[S
     Ok(driver)
 }
 
+/// The drivers that a new cluster may name.
+pub(crate) fn usable<'a>(
+    view: &dyn View,
+    settings: &'a Settings,
+) -> Result<impl Iterator<Item = &'static dyn Capabilities> + use<'a>, Error> {
+    let (announced, version) = (announced(view)?, model::meta::cluster_version(view)?);
+    let is_announced = move |driver: &&dyn Capabilities| announced.iter().any(|name| name == driver.name());
+    let on_members = settings.catalog.iter().copied().filter(is_announced);
+    Ok(on_members.filter(move |driver| enabled(driver.name(), settings).and(check_version(*driver, version)).is_ok()))
+}
+
 /// A driver may need commands that are written only after the upgrade is finalized.
 fn check_version(driver: &dyn Capabilities, cluster_version: u32) -> Result<(), Error> {
     let needed = driver.cluster_version();

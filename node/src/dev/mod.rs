@@ -1,23 +1,32 @@
 //! `jeroboam server --dev`: a single member for trying the API, with generated credentials, on loopback only.
 
+pub(crate) mod registry;
+
 use std::{
     fs::{DirBuilder, OpenOptions},
     io::Write as _,
     net::ToSocketAddrs as _,
     os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
     path::Path,
+    time::Duration,
 };
 
 use raft::platform::{OsRandom, RandomSource as _};
-use tempfile::TempDir;
+use serde_json::json;
+use tempfile::{NamedTempFile, TempDir};
 
 use crate::{
-    Error, certificates,
+    Error,
+    api_client::{Api, Request},
+    certificates,
     config::{self, Config, Layers, Origin, Sources},
 };
 
 /// The subdirectory of the data directory that holds the generated files, and marks it as a development server's.
 const FILES: &str = "dev";
+/// The template that a new server starts with.
+const TEMPLATE: &str = "local-docker";
+const DOCKER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Keys that `--dev` sets or cannot honour.
 const RESERVED: [&str; 8] = [
     "api.tokens",
@@ -36,6 +45,7 @@ pub(crate) struct DevServer {
     pub(crate) config: Config,
     token: openstack::Secret,
     temporary: Option<TempDir>,
+    is_new: bool,
 }
 
 impl DevServer {
@@ -73,15 +83,52 @@ impl DevServer {
                 text(&data_dir)
             )));
         }
-        let token = credentials(&files)?;
-        Ok(Self { config, token: openstack::Secret::new(&token), temporary })
+        let (is_new, token) = (!files.exists(), credentials(&files)?);
+        Ok(Self { config, token: openstack::Secret::new(&token), temporary, is_new })
+    }
+
+    fn url(&self) -> String {
+        format!("http://{}", self.config.api.listen)
+    }
+
+    /// Prepares a listening server for its first commands, which find it until the result is dropped. It can serve without any of this.
+    pub(crate) fn open_for_clients(&self) -> Option<NamedTempFile> {
+        let warn = |problem: String| eprintln!("jeroboam: warning: {problem}");
+        // These start their own runtimes, which the caller's thread cannot.
+        std::thread::scope(|scope| {
+            scope.spawn(|| self.check_docker().unwrap_or_else(warn));
+            scope.spawn(|| self.add_template().unwrap_or_else(|error| warn(format!("failed to create the template {TEMPLATE}: {error}"))));
+        });
+        let entry = |data_dir| registry::Entry { url: self.url(), token: self.token.expose().to_owned(), data_dir };
+        let listed = self.config.member.data_dir.canonicalize().and_then(|data_dir| registry::add(&entry(data_dir)));
+        listed.map_err(|error| warn(format!("commands will need --url and OS_TOKEN to find this server: {error}"))).ok()
+    }
+
+    fn add_template(&self) -> Result<(), Error> {
+        if !self.is_new || self.config.drivers.local.is_none() {
+            return Ok(());
+        }
+        let template = json!({"name": TEMPLATE, "coe": "swarm", "driver": "local", "image_id": "none"});
+        let api = Api::with_token(self.token.expose(), &[self.url()], Duration::from_secs(10))?;
+        api.send(&Request::new(http::Method::POST, &["clustertemplates"])?.json(template)).map(drop)
+    }
+
+    fn check_docker(&self) -> Result<(), String> {
+        let Some(endpoint) = &self.config.drivers.local else { return Ok(()) };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
+        let version = async { drivers::docker::Client::new(endpoint)?.version().await };
+        let cause = match runtime.block_on(async { tokio::time::timeout(DOCKER_TIMEOUT, version).await }) {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "it does not respond".to_owned(),
+        };
+        Err(format!("no cluster can be created without Docker at {endpoint}: {cause}; start Docker, and join the group docker"))
     }
 
     /// Returns the facts of the banner, for scripts.
     pub(crate) fn summary(&self) -> serde_json::Value {
         let data_dir = self.config.member.data_dir.to_string_lossy();
-        let api = format!("http://{}", self.config.api.listen);
-        serde_json::json!({"api": api, "token": self.token.expose(), "data_dir": data_dir, "temporary": self.temporary.is_some()})
+        json!({"api": self.url(), "token": self.token.expose(), "data_dir": data_dir, "temporary": self.temporary.is_some()})
     }
 
     /// Returns the text to print once the server is listening.
@@ -94,18 +141,19 @@ impl DevServer {
             r#"
 Jeroboam is running in development mode: one member, no TLS, loopback only.
 
-  API:    http://{address}  (reference: http://{address}/docs)
-  Token:  {token}  (administrator of project "dev")
-  Data:   {directory}  ({lifetime})
+  API:      http://{address}  (reference: http://{address}/docs)
+  Console:  http://{address}/console
+  Token:    {token}  (administrator of project "dev")
+  Data:     {directory}  ({lifetime})
 
-Try these in another terminal. The cluster (bay) needs a Docker Engine; delete it before you stop the server with Ctrl-C.
+Try these in another terminal. Delete the cluster before you stop the server with Ctrl-C.
 
-  api() {{ curl -sS -w '\n' -H 'X-Auth-Token: {token}' -H 'Content-Type: application/json' "http://{address}/v1/$@"; }}
-  api baymodels -d '{{"name": "small", "coe": "swarm", "image_id": "busybox", "keypair_id": "dev"}}'
-  api bays -d '{{"name": "web", "baymodel_id": "small"}}'
-  api bays/web
+  jeroboam template list
+  jeroboam cluster create web --template {TEMPLATE} --wait
+  jeroboam container run --cluster web --name hello busybox echo hello
+  jeroboam container logs hello
   jeroboam status --data-dir {quoted}
-  api bays/web -X DELETE
+  jeroboam cluster delete web --wait
 
 "#
         )

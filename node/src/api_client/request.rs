@@ -1,0 +1,100 @@
+//! A request to the REST API.
+
+use std::time::Duration;
+
+use http::Method;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use raft::platform::{OsRandom, RandomSource as _};
+use serde_json::Value;
+use uuid::Uuid;
+
+use crate::{Error, config};
+
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+/// Longer than a member's default limit for a request.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// Longer than a member waits for a container engine by default.
+pub(super) const ENGINE_TIMEOUT: Duration = Duration::from_secs(150);
+
+#[derive(Clone, Debug)]
+pub(crate) struct Request {
+    pub(super) method: Method,
+    /// The path below `/v1`, with the query.
+    pub(super) path: String,
+    pub(super) body: Option<Value>,
+    /// The idempotency key and the global request ID. All attempts have the same.
+    pub(super) id: Uuid,
+    pub(super) timeout: Duration,
+    pub(super) is_dry_run: bool,
+}
+
+impl Request {
+    /// Creates a request for a path that is already encoded.
+    pub(crate) fn raw(method: Method, path: String) -> Self {
+        Self { method, path, body: None, id: OsRandom.uuid(), timeout: TIMEOUT, is_dry_run: false }
+    }
+
+    /// Creates a request for a path of these segments. It fails for one that would select another route, even when encoded.
+    pub(crate) fn new(method: Method, segments: &[&str]) -> Result<Self, Error> {
+        if let Some(name) = segments.iter().find(|segment| matches!(**segment, "" | "." | ".." | "detail")) {
+            return Err(config::Error(format!("{name:?} cannot be used as a name; give the UUID")).into());
+        }
+        Ok(Self::raw(method, segments.iter().map(|segment| format!("/{}", utf8_percent_encode(segment, RESERVED))).collect()))
+    }
+
+    pub(crate) fn get(segments: &[&str]) -> Result<Self, Error> {
+        Self::new(Method::GET, segments)
+    }
+
+    /// Adds a query parameter, if it has a value.
+    pub(crate) fn query(mut self, name: &str, value: Option<impl ToString>) -> Self {
+        if let Some(value) = value {
+            let separator = if self.path.contains('?') { '&' } else { '?' };
+            self.path += &format!("{separator}{name}={}", utf8_percent_encode(&value.to_string(), RESERVED));
+        }
+        self
+    }
+
+    /// Sets the body. An object's null fields are left out, so that they get the server's defaults.
+    pub(crate) fn json(self, mut body: Value) -> Self {
+        body.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| !value.is_null()));
+        self.body(body)
+    }
+
+    pub(crate) fn body(self, body: Value) -> Self {
+        Self { body: Some(body), ..self }
+    }
+
+    /// Allows for a response that comes only when a container engine has acted.
+    pub(crate) fn waits_for_engine(self) -> Self {
+        self.timeout(ENGINE_TIMEOUT)
+    }
+
+    pub(crate) fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    pub(crate) fn dry_run(self) -> Self {
+        Self { is_dry_run: true, ..self }
+    }
+
+    /// Returns the `global_request_id` of the events that this request causes.
+    pub(crate) fn global_id(&self) -> String {
+        format!("req-{}", self.id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_stays_one_segment_and_a_value_one_parameter() {
+        let request = Request::get(&["clusters", "a/../b?c#d %\n"]).unwrap();
+        let request = request.query("name", Some("x&y=+")).query("status", None::<&str>).query("limit", Some(2));
+        assert_eq!(request.path, "/clusters/a%2F..%2Fb%3Fc%23d%20%25%0A?name=x%26y%3D%2B&limit=2");
+        for name in ["", ".", "..", "detail"] {
+            assert_eq!(Request::new(Method::DELETE, &["clusters", name]).unwrap_err().exit_code(), 2, "{name}");
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! `jeroboam container`
+
+use clap::{Args, Subcommand};
+use http::{Method, StatusCode};
+use serde_json::{Value, json};
+
+use super::{
+    Client, Resolved,
+    change::DEFAULT_TIMEOUT,
+    fields::{self, Pair, parse_pair},
+    progress::Progress,
+    render::inline,
+};
+use crate::{Error, api_client::Request};
+
+const CONTAINERS: &str = "containers";
+
+#[derive(Debug, Subcommand)]
+pub(in crate::cli) enum Container {
+    /// List the project's containers
+    List {
+        /// Only those of this cluster
+        #[arg(long)]
+        cluster: Option<String>,
+    },
+    /// Show a container
+    Show(Target),
+    /// Create a container and start it
+    Run(Create),
+    /// Create a stopped container
+    Create(Create),
+    /// Start a container
+    Start(Target),
+    /// Stop a container
+    Stop(Target),
+    /// Stop a container and start it again
+    Restart(Target),
+    /// Freeze a container's processes
+    Pause(Target),
+    /// Continue a paused container
+    Unpause(Target),
+    /// Print a container's output
+    Logs(Target),
+    /// Run a command in a container, print its output, and exit with its status
+    Exec {
+        #[command(flatten)]
+        target: Target,
+        /// The command and its arguments
+        #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
+        words: Vec<String>,
+    },
+    /// Delete a container and its own volumes
+    Delete(Target),
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Target {
+    /// The container's name or UUID
+    container: String,
+    /// Its cluster, if several have a container of that name
+    #[arg(long)]
+    cluster: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct Create {
+    /// The cluster's name or UUID
+    #[arg(long)]
+    cluster: String,
+    /// The new container's name
+    #[arg(long)]
+    name: Option<String>,
+    /// Set an environment variable
+    #[arg(long, short, value_name = "KEY=VALUE", value_parser = parse_pair)]
+    env: Vec<Pair>,
+    /// The memory limit, such as 64m
+    #[arg(long, value_name = "SIZE")]
+    memory: Option<String>,
+    /// Mount a volume, as in /data,size=5. The fields are size, type, name, id and read_only
+    #[arg(long, value_name = "PATH[,FIELD=VALUE…]", value_parser = parse_volume)]
+    volume: Vec<Value>,
+    /// The image, and then the command with its arguments [default: the image's command]
+    #[arg(required = true, trailing_var_arg = true, value_name = "IMAGE [COMMAND]")]
+    words: Vec<String>,
+}
+
+fn parse_volume(text: &str) -> Result<Value, String> {
+    let mut parts = text.split(',');
+    let volume = json!({"mount_path": parts.next()});
+    fields::extend(volume, &parts.map(parse_pair).collect::<Result<Vec<_>, _>>()?).map_err(|error| error.to_string())
+}
+
+impl Create {
+    fn send(&self, client: &Client) -> Result<Value, Error> {
+        let body = json!({
+            "bay_uuid": self.cluster, "name": self.name, "image": self.words.first(), "memory": self.memory,
+            "command": fields::command_line(self.words.get(1..).unwrap_or_default())?, "environment": fields::dictionary(&self.env)?,
+            "volumes": Some(&self.volume).filter(|volumes| !volumes.is_empty()),
+        });
+        Ok(client.api.send(&Request::new(Method::POST, &[CONTAINERS])?.json(body).waits_for_engine())?.body)
+    }
+}
+
+impl Target {
+    fn request(&self) -> Result<Request, Error> {
+        Ok(Request::get(&[CONTAINERS, &self.container])?.query("bay_ident", self.cluster.as_ref()))
+    }
+
+    fn at(&self, client: &Client, method: Method, action: &str) -> Result<Request, Error> {
+        Ok(Request::new(method, &[CONTAINERS, &client.resolve(&self.request()?)?.uuid, action])?.waits_for_engine())
+    }
+}
+
+/// Sends an action, and returns when it has ended.
+fn act(client: &Client, container: &Value, action: &str, state: &str) -> Result<(), Error> {
+    let resolved = Resolved::new(container, 0)?;
+    let response = client.api.send(&Request::new(Method::PUT, &[CONTAINERS, &resolved.uuid, action])?.waits_for_engine())?;
+    if response.status == StatusCode::ACCEPTED {
+        let cluster = client.cluster(&inline(&container["bay_uuid"]))?;
+        Progress::new(&client.api, &cluster, DEFAULT_TIMEOUT).of_operation(&inline(&response.body["operation"]))?;
+    }
+    client.confirm("container", &resolved, state)
+}
+
+impl Container {
+    /// Returns the exit status.
+    pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
+        let act_on = |target: &Target, action, state| act(client, &client.api.send(&target.request()?)?.body, action, state);
+        match self {
+            Self::List { cluster } => {
+                let request = Request::get(&[CONTAINERS])?.query("bay_ident", cluster.as_ref());
+                client.list(&request, CONTAINERS, &["name", "status", "image", "command", "uuid"])
+            }
+            Self::Show(target) => client.show(&target.request()?),
+            Self::Run(create) => act(client, &create.send(client)?, "start", "started"),
+            Self::Create(create) => client.confirm("container", &Resolved::new(&create.send(client)?, 0)?, "created"),
+            Self::Start(target) => act_on(target, "start", "started"),
+            Self::Stop(target) => act_on(target, "stop", "stopped"),
+            Self::Restart(target) => act_on(target, "reboot", "restarted"),
+            Self::Pause(target) => act_on(target, "pause", "paused"),
+            Self::Unpause(target) => act_on(target, "unpause", "unpaused"),
+            Self::Logs(target) => client.print_field(&target.at(client, Method::GET, "logs")?, "output"),
+            Self::Exec { target, words } => {
+                let body = json!({"command": fields::command_line(words)?});
+                return client.execute(&target.at(client, Method::PUT, "execute")?.json(body));
+            }
+            Self::Delete(target) => client.delete("container", CONTAINERS, &target.request()?),
+        }
+        .map(|()| 0)
+    }
+}

@@ -1,0 +1,122 @@
+// A new user's way from an empty development server to a container on the real Docker Engine, on a desktop and on a phone.
+
+import assert from 'node:assert/strict';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { after, test } from 'node:test';
+import { button, confirm, launchBrowser, logIn, openConsole, region, statusIs, submit } from './browser.js';
+import { MARKUP, PATIENCE_MS, setting } from './members.js';
+
+/** @import { Page } from 'playwright-core' */
+
+const browser = await launchBrowser();
+after(() => browser.close());
+
+async function freeAddresses() {
+  const servers = [createServer(), createServer()];
+  await Promise.all(servers.map((server) => once(server.listen(0, '127.0.0.1'), 'listening')));
+  const addresses = servers.map((server) => `127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (server.address()).port}`);
+  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  return addresses;
+}
+
+/**
+ * @param {import('node:test').TestContext} t
+ * @returns {Promise<{api: string, token: string}>}
+ */
+async function startServer(t) {
+  const [program, home] = [join(setting('JEROBOAM_BIN_DIR'), 'jeroboam'), mkdtempSync(join(tmpdir(), 'jeroboam-console-'))];
+  const [[api, peer], env] = [await freeAddresses(), { HOME: home, TMPDIR: home }];
+  const flags = ['--dev', '--json', '--log=error', `--listen=${api}`, `--peer-listen=${peer}`];
+  const server = spawn(program, ['server', ...flags], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const exited = once(server, 'exit');
+  t.after(async () => {
+    // After a failure, the cluster's network and containers would outlive the server.
+    spawnSync(program, ['cluster', 'delete', 'web', '--wait', '--timeout=1m'], { env });
+    server.kill();
+    await exited;
+    rmSync(home, { recursive: true, force: true });
+  });
+  const [line] = await once(createInterface(server.stdout), 'line', { signal: AbortSignal.timeout(PATIENCE_MS) });
+  return JSON.parse(line);
+}
+
+/**
+ * Checks that no part of the page needs horizontal scrolling, and that no text has become markup.
+ * @param {Page} page
+ */
+async function assertLayout(page) {
+  const overflowing = await page.locator('html, dialog, .scroll').evaluateAll((all) => all.filter((part) => part.scrollWidth > part.clientWidth).length);
+  assert.deepEqual([overflowing, await page.locator('img:not(.brand img)').count(), await page.evaluate(() => 'injected' in window)], [0, 0, false]);
+}
+
+for (const width of [1280, 375]) {
+  test(`a template, a cluster and a container with its logs and commands, at ${width} px`, async (t) => {
+    const { api, token } = await startServer(t);
+    const page = await openConsole(t, browser, api, width);
+    /** @param {string} name */
+    const follow = (name) => page.getByRole('link', { name, exact: true }).click();
+    await logIn(page, token);
+    await follow('Templates');
+    await button(page, 'Delete local-docker').click();
+    await confirm(page, 'Delete');
+    await page.getByText('No templates yet').waitFor();
+
+    await follow('Clusters');
+    await button(page, 'Create cluster').click();
+    await follow('Create a template');
+    await button(page, 'Create template').click();
+    await page.getByLabel('Engine and driver').selectOption({ label: 'swarm (local)' });
+    await assertLayout(page);
+    await submit(page, { Labels: 'lines="a\\nb"', Name: 'first', Image: 'none' });
+    await button(page, 'Edit first').click();
+    assert.equal(await page.getByLabel('Labels').inputValue(), 'lines="a\\nb"');
+    await submit(page, { Name: MARKUP });
+    await button(page, `Edit ${MARKUP}`).waitFor();
+    await assertLayout(page);
+
+    await follow('Clusters');
+    await button(page, 'Create cluster').click();
+    await page.getByLabel('Template').selectOption({ label: `${MARKUP} (swarm)` });
+    await submit(page, { Name: 'web' });
+    await statusIs(page, 'Create complete');
+    // A Docker Engine has one node, whatever is requested.
+    assert.deepEqual(await page.getByRole('main').getByRole('button').allTextContents(), ['Delete', 'Run container']);
+    await button(page, 'Run container').click();
+    await submit(page, { Environment: `TEXT=${MARKUP}`, Name: 'hello', Image: setting('BUSYBOX'), Command: 'sh -c \'trap exit TERM; echo "$TEXT"; sleep 600 & wait\'' });
+    await statusIs(page, 'Running');
+    await region(page, 'Logs').getByText(MARKUP).waitFor();
+    await submit(page, { Command: 'sh -c \'echo "ran $TEXT"; exit 3\'' });
+    await page.getByRole('log').getByText(`ran ${MARKUP}\n[exit status 3]`).waitFor();
+    await assertLayout(page);
+    await button(page, 'Stop').click();
+    await statusIs(page, 'Stopped');
+    assert.deepEqual(await page.getByRole('main').getByRole('button').allInnerTexts(), ['Start', 'Delete']);
+
+    await follow('Its cluster');
+    await region(page, 'Containers').getByText('Stopped').waitFor();
+    await assertLayout(page);
+    await follow('Quotas');
+    assert.equal(await page.getByRole('row', { name: 'Clusters' }).locator('[data-label="Used"]').textContent(), '1');
+    await follow('Templates');
+    await button(page, `Edit ${MARKUP}`).waitFor();
+    assert.equal(await button(page, `Delete ${MARKUP}`).count(), 0, 'a cluster uses it');
+
+    await follow('Clusters');
+    await page.getByRole('link', { name: 'web' }).waitFor();
+    await assertLayout(page);
+    await follow('web');
+    await follow('hello');
+    await button(page, 'Delete').click();
+    await confirm(page, 'Delete');
+    await region(page, 'Containers').getByText('No containers').waitFor();
+    await button(page, 'Delete').click();
+    await submit(page, { 'Type the cluster’s name to confirm': 'web' });
+    await page.getByText('No such cluster').waitFor();
+  });
+}
