@@ -26,6 +26,7 @@ macro_rules! embed {
 /// The files that the page loads, by name.
 const ASSETS: &[(&str, &str)] = embed![
     "api.js",
+    "classic.js",
     "cluster-actions.js",
     "cluster-list.js",
     "cluster-page.js",

@@ -136,10 +136,11 @@ async fn nodes_are_paged_and_hidden_from_other_projects() {
 async fn features_follow_the_driver_and_are_hidden_from_other_projects() {
     for (driver, has_own_nodes) in [("heat", true), ("local", false)] {
         let cluster = OwnedCluster::create(driver, "swarm", json!({"name": "c"})).await;
-        let features = cluster.server.get("/console/clusters/c").as_("reader").send().await.is(200).json();
+        let router = cluster.server.beside(|_| ());
+        let features = cluster.server.get("/console/clusters/c").as_("reader").send_to(&router).await.is(200).json();
         let flags = ["has_own_nodes", "can_change", "has_kubeconfig", "has_snapshots"].map(|name| features[name].clone());
         assert_eq!(flags, [has_own_nodes, false, false, false], "{driver}");
-        cluster.server.get("/console/clusters/c").as_("other").send().await.is(404);
+        cluster.server.get("/console/clusters/c").as_("other").send_to(&router).await.is(404);
     }
 }
 

@@ -10,7 +10,7 @@
  * @typedef {{driver: string, coe: string} & Record<`has_${'own_nodes' | 'kubeconfig' | 'short_lived_credentials' | 'snapshots'}` |
  *   `can_${'resize' | 'upgrade' | 'change' | 'run_containers'}`, boolean>} Features
  * @typedef {{uuid: string, name: string | null, address: string | null, nodegroup: string | null, role: string, ready: boolean}} ClusterNode
- * @typedef {{uuid: string, name: string | null, bay_uuid: string, image: string, command: string | null, status: string, memory: string | null,
+ * @typedef {{uuid: string, name: string | null, image: string, command: string | null, status: string, memory: string | null,
  *   environment: Record<string, string> | null, created_at: string}} Container
  * @typedef {{uuid: string, name: string, coe: string, image_id: string, public: boolean, project_id: string, labels: Record<string, string>} &
  *   Record<'driver' | 'flavor_id' | 'master_flavor_id' | 'keypair_id' | 'external_network_id', string | null>} Template

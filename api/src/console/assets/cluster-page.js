@@ -1,5 +1,6 @@
 // One cluster: its details and its parts, operations and events.
 
+import { newestContainers } from './classic.js';
 import { kubeconfigAction, openChangeDialog, openDeleteDialog, openUpgradeDialog } from './cluster-actions.js';
 import { CONTAINERS_MAX, containerCard } from './containers.js';
 import { openConfirmDialog } from './dialog.js';
@@ -63,7 +64,7 @@ async function loadCluster(reader, uuid, knownEvents) {
   /** @type {[{snapshots: Snapshot[]} | null, {containers: Container[]} | null]} */
   const [snapshots, containers] = await Promise.all([
     features.has_snapshots ? reader.getIfAllowed(`${path}/snapshots`) : null,
-    features.coe === 'kubernetes' ? null : reader.getIfAllowed(`v1/containers?bay_ident=${uuid}&sort_dir=desc&limit=${CONTAINERS_MAX}`),
+    features.coe === 'kubernetes' ? null : reader.getIfAllowed(newestContainers(uuid, CONTAINERS_MAX)),
   ]);
   const parts = { groups: groups?.nodegroups, nodes: nodes?.nodes, snapshots: snapshots?.snapshots, containers: containers?.containers };
   return { cluster, features, template, ...parts, operations: operations?.operations, events: await loadEvents(reader, path, knownEvents) };

@@ -1,6 +1,7 @@
 // One container: its details and actions, its logs, and a form that runs commands in it.
 
 import { ENGINE_TIMEOUT_MS, createWriter, request } from './api.js';
+import { readContainer } from './classic.js';
 import { accepted, openConfirmDialog, requestForm } from './dialog.js';
 import { h } from './dom.js';
 import { dateTime, errorText } from './format.js';
@@ -8,8 +9,8 @@ import { textField } from './inputs.js';
 import { keepFresh } from './live.js';
 import { button, card, chips, clusterHref, detailCard, emptyState, statusBadge, toast } from './widgets.js';
 
-/** @import { Container, Features, Reader, Session } from './api.js' */
-/** @typedef {{container: Container, features: Features | null, logs: {output?: string, problem?: string} | null}} ContainerData */
+/** @import { Features, Reader, Session } from './api.js' */
+/** @typedef {{container: ReturnType<typeof readContainer>, features: Features | null, logs: {output?: string, problem?: string} | null}} ContainerData */
 
 const LOG_POLL_MS = 3000;
 const OUTPUT_MAX = 100_000;
@@ -31,10 +32,9 @@ const ACTIONS = [
  * @returns {Promise<ContainerData>}
  */
 async function load(reader, uuid, allowed) {
-  /** @type {Container} */
-  const container = await reader.get(`v1/containers/${uuid}`);
+  const container = readContainer(await reader.get(`v1/containers/${uuid}`));
   /** @type {Features | null} */
-  const features = await reader.getIfAllowed(`console/clusters/${container.bay_uuid}`);
+  const features = await reader.getIfAllowed(`console/clusters/${container.cluster}`);
   // Not through the reader: an unreachable engine says nothing about the quorum, and must not hide the rest of the page.
   const logs = () => request('GET', `v1/containers/${uuid}/logs`, { signal: reader.signal }).catch((error) => ({ problem: errorText(error) }));
   return { container, features, logs: allowed['container:logs'] && features?.coe !== 'mesos' ? await logs() : null };
@@ -66,10 +66,10 @@ function view({ container, features, logs }, allowed, write) {
   };
   const remove = () => openConfirmDialog({
     title: `Delete ${name}`, action: 'Delete', danger: true, text: 'This deletes the container and its own volumes.', method: 'DELETE', path,
-    done: () => (location.hash = clusterHref(container.bay_uuid)),
+    done: () => (location.hash = clusterHref(container.cluster)),
   });
   return [
-    h('a', { class: 'back', href: clusterHref(container.bay_uuid) }, 'Its cluster'),
+    h('a', { class: 'back', href: clusterHref(container.cluster) }, 'Its cluster'),
     h('div', { class: 'heading' },
       h('div', { class: 'title' }, h('h1', {}, name), statusBadge(container.status)),
       h('div', { class: 'buttons' },

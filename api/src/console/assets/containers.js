@@ -1,6 +1,7 @@
 // A cluster's containers, and the dialog that runs one.
 
 import { ENGINE_TIMEOUT_MS, createWriter } from './api.js';
+import { inCluster } from './classic.js';
 import { accepted, openDialog } from './dialog.js';
 import { h } from './dom.js';
 import { errorText } from './format.js';
@@ -30,7 +31,7 @@ function openRunDialog(cluster) {
       pairsField('Environment', 'environment', 'Optional. One key=value per line.'),
     ],
     async submit({ environment, ...values }) {
-      const { uuid } = await write('POST', 'v1/containers', { ...given(values), bay_uuid: cluster.uuid, environment: parsePairs(environment) });
+      const { uuid } = await write('POST', 'v1/containers', { ...given(values), ...inCluster(cluster.uuid), environment: parsePairs(environment) });
       // The container exists now, so its own page is the place to try again.
       location.hash = containerHref(uuid);
       write('PUT', `v1/containers/${uuid}/start`).then(() => accepted(`Started ${values.name}.`), (error) => toast(errorText(error), 'bad'));

@@ -1,0 +1,25 @@
+// Translates the terms of the classic API, which is the only one with containers.
+
+/**
+ * @param {string} cluster
+ * @param {number} limit
+ */
+export function newestContainers(cluster, limit) {
+  return `v1/containers?bay_ident=${cluster}&sort_dir=desc&limit=${limit}`;
+}
+
+/**
+ * Returns the field that puts a new container into a cluster.
+ * @param {string} cluster
+ */
+export function inCluster(cluster) {
+  return { bay_uuid: cluster };
+}
+
+/**
+ * @param {any} response
+ * @returns {import('./api.js').Container & {cluster: string}}
+ */
+export function readContainer({ bay_uuid, ...fields }) {
+  return { ...fields, cluster: bay_uuid };
+}
