@@ -47,9 +47,10 @@ fn a_missing_docker_is_reported_at_the_start_and_during_a_creation() {
     let home = tempfile::tempdir().unwrap();
     let (server, _) = start(home.path(), home.path(), &format!("unix://{}/absent.sock", home.path().display()), &[]);
     assert!(server.program.read_log().contains("warning: no cluster can be created without Docker at unix://"));
-    let output = shell(home.path(), "jeroboam cluster create web -t local-docker --wait --timeout 5s");
-    assert!(complaint(&output).contains("timed out after 5 s; the change of cluster web continues"));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("cannot connect to the Docker Engine"), "{output:?}");
+    let create = "jeroboam cluster create web -t local-docker --wait --timeout 1m";
+    said(&shell(home.path(), &format!("grep -m 1 'cannot connect to the Docker Engine' < <(exec {create} 2>&1); kill $! || true")));
+    let timed_out = complaint(&shell(home.path(), "jeroboam cluster wait web --timeout 1s"));
+    assert!(timed_out.contains("timed out after 1 s; the change of cluster web continues"), "{timed_out}");
 }
 
 #[test]
