@@ -11,12 +11,13 @@ use model::{
     View,
     cluster_secrets::{
         self, ClusterSecrets, Encrypted, Purpose, Secrets, Trustor,
+        envelope::{self, Confidential, Holder},
         trust::{PASSWORD, TOKEN},
     },
     id::ClusterId,
 };
 use openstack::KeyStore;
-use secrets::{DataKey, Keyring, Secret, Wrapped};
+use secrets::{DataKey, Keyring, Secret, Wrapped, spec};
 
 use crate::{error::Error, rest::call::Call};
 
@@ -25,8 +26,7 @@ pub(crate) const VALID: Duration = Duration::from_secs(5 * 365 * 24 * 3600);
 
 /// Returns the keyring, or 503 if this member has none.
 fn keyring<'c>(call: &'c Call<'_>) -> Result<&'c Keyring, Error> {
-    let words = "this member has no encryption key for secrets; the operator must set secrets.key_file";
-    call.app.settings.keyring.as_ref().ok_or_else(|| Error::busy(words))
+    Ok(call.app.settings.keyring.as_ref().ok_or(spec::Error::NoKey)?)
 }
 
 /// Maps a wrong key to 503. Any other failure means corruption and is a 500.
@@ -46,13 +46,44 @@ pub(crate) fn data_key(
     view: &(impl View + ?Sized),
     cluster: ClusterId,
 ) -> Result<(DataKey, cluster_secrets::DataKey), Error> {
-    let keyring = keyring(call)?;
-    if let Some(cluster_secrets) = cluster_secrets::query::of(view, cluster)? {
-        return Ok((open_key(keyring, &cluster_secrets)?, cluster_secrets.data_key));
+    Ok(spec::data_key(view, call.app.settings.keyring.as_ref(), cluster)?)
+}
+
+impl From<spec::Error> for Error {
+    fn from(error: spec::Error) -> Self {
+        match error {
+            spec::Error::NoKey => Self::busy(error.to_string()),
+            spec::Error::State(fault) => fault.into(),
+            spec::Error::Cipher(error) => failed(&error),
+        }
     }
-    let by = cluster_secrets::query::wrapped_by(view)?;
-    let (key, wrapped) = keyring.new_data_key(&by, *cluster.bytes()).map_err(|error| failed(&error))?;
-    Ok((key, cluster_secrets::DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } }))
+}
+
+/// Encrypts the confidential parts of a container or a workload, and returns the data key for the command. Returns `None` if there are
+/// none, or if encryption [is not enabled](envelope::is_enabled).
+///
+/// # Errors
+/// 503 if this member cannot encrypt.
+pub(crate) fn encrypt_spec(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    (cluster, object): (ClusterId, &[u8]),
+    spec: &mut impl Confidential,
+) -> Result<Option<cluster_secrets::DataKey>, Error> {
+    if !spec.has_plaintext() || call.app.settings.keyring.is_none() || !envelope::is_enabled(view)? {
+        return Ok(None);
+    }
+    let (key, data_key) = data_key(call, view, cluster)?;
+    spec::encrypt(&key, object, spec)?;
+    Ok(Some(data_key))
+}
+
+/// Returns a container or a workload of `view` with its confidential parts.
+///
+/// # Errors
+/// 503 if this member lacks the key, 500 if the ciphertext is corrupt.
+pub(crate) fn decrypted<H: Holder>(call: &Call<'_>, view: &(impl View + ?Sized), holder: H) -> Result<H, Error> {
+    Ok(spec::decrypt(view, call.app.settings.keyring.as_ref(), holder)?)
 }
 
 fn open_key(keyring: &Keyring, cluster_secrets: &ClusterSecrets) -> Result<DataKey, Error> {

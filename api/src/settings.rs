@@ -50,7 +50,7 @@ pub struct Settings {
     pub request_memory_bytes: usize,
     /// The largest page size. Default 1,000.
     pub max_limit: usize,
-    /// Concurrent watches, excluding a small reserve for administrators. Default 256.
+    /// Concurrent watches, followed logs and sessions, excluding a small reserve for administrators. Default 256.
     pub max_watches: usize,
     /// Interval between keep-alive comments on a watch. Default 15 s.
     pub keep_alive: Duration,
@@ -62,6 +62,8 @@ pub struct Settings {
     pub drivers: Drivers,
     /// Whether Keystone users other than administrators may create `local` clusters with privileged nodes. Default: no.
     pub tenant_machines: bool,
+    /// The ports on which this member listens. No container on its host may publish one.
+    pub own_ports: Vec<u16>,
     /// The lifetime of the client certificates that users get. Default: that of a CA.
     pub certificate_lifetime: Duration,
     /// The longest lifetime of a short-lived credential, and its default. Default 1 h.
@@ -122,6 +124,7 @@ impl Default for Settings {
             default_quotas: DefaultQuotas::new(),
             drivers: Drivers::default(),
             tenant_machines: false,
+            own_ports: Vec::new(),
             certificate_lifetime: crate::encrypt::VALID,
             credential_lifetime: Duration::from_secs(3600),
             snapshots: false,

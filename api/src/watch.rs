@@ -125,8 +125,7 @@ pub(crate) async fn audit(call: &Call<'_>) -> Result<Reply<Raw<EventStream>>, Er
 
 async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply<Raw<EventStream>>, Error> {
     call.allow(form.rule())?;
-    let permit = call.app.watches.take(&call.caller.project_id, call.admin);
-    let permit = permit.ok_or_else(|| Error::busy("too many open watches on this member; close some or retry later"))?;
+    let permit = permit(call)?;
     let changes = call.app.handle.changes();
     let reading = call.read().await?;
     let cursor = match call.last_event.as_deref().or_else(|| call.query.get("after")) {
@@ -157,8 +156,18 @@ async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply<Raw<EventStre
         let piece = watch.next().await?;
         Some((Ok::<_, std::convert::Infallible>(piece), watch))
     });
-    let reply = Reply::raw(Body::from_stream(stream));
-    Ok(reply.with(header::CACHE_CONTROL, "no-cache").with(BUFFERING, "no"))
+    Ok(event_stream(Body::from_stream(stream)))
+}
+
+/// Takes the permit for a response that lasts. Fails with 503.
+pub(crate) fn permit(call: &Call<'_>) -> Result<Permit, Error> {
+    let permit = call.app.watches.take(&call.caller.project_id, call.admin);
+    permit.ok_or_else(|| Error::busy("too many open watches on this member; close some or retry later"))
+}
+
+/// Returns a response that proxies neither cache nor buffer.
+pub(crate) fn event_stream(body: Body) -> Reply<Raw<EventStream>> {
+    Reply::raw(body).with(header::CACHE_CONTROL, "no-cache").with(BUFFERING, "no")
 }
 
 impl Watch {

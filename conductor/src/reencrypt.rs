@@ -8,8 +8,8 @@ use model::{
 };
 use secrets::{Keyring, Secret, Wrapped};
 
-/// Most ciphertext in one 1 MiB entry, leaving room for a thousand field names. Fits 500 RSA-2048 private keys.
-const BYTES_MAX: usize = 900 << 10;
+/// Most ciphertext and field names in one 1 MiB entry. Fits 500 RSA-2048 private keys, or the keys of a full cluster's envelopes.
+const BYTES_MAX: usize = 950 << 10;
 
 /// The reason re-encryption failed.
 #[derive(Debug, thiserror::Error)]
@@ -39,7 +39,7 @@ impl DecryptedSecrets {
     /// Decrypts a cluster's secrets; `None` if it has none.
     pub fn of(view: &dyn View, keyring: &Keyring, cluster: ClusterId) -> Result<Option<Self>, Error> {
         let Some(mut contents) = Contents::of(view, cluster)? else { return Ok(None) };
-        if contents.secrets().map(|(_, encrypted)| encrypted.bytes.len()).sum::<usize>() > BYTES_MAX {
+        if contents.secrets().map(|(field, encrypted)| field.len() + encrypted.bytes.len()).sum::<usize>() > BYTES_MAX {
             return Err(Error::Large);
         }
         let DataKey { wrapped_by: by, key: Encrypted { bytes } } = contents.cluster_secrets.data_key.clone();

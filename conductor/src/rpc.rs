@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use drivers::{Engine, LogOptions, WorkloadName};
-use futures::{StreamExt, stream::BoxStream};
+use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use model::{
     Command, MemberId,
     command::Balance,
@@ -19,6 +19,7 @@ use model::{
         join::{JoinRequest, JoinResponse},
         method,
         plan::{PlanRequest, PlanResponse, Question},
+        session::SessionOpen,
     },
     workload,
 };
@@ -38,6 +39,7 @@ use crate::{
     },
     shared::Shared,
     tunnels::Tunnels,
+    workload::sessions::Sessions,
 };
 
 /// Most moves listed in the response to a rebalance.
@@ -50,6 +52,7 @@ pub(crate) struct PeerService {
     pub(crate) grants: Arc<Grants>,
     pub(crate) handles: Arc<WorkerHandles>,
     pub(crate) tunnels: Arc<Tunnels>,
+    pub(crate) sessions: Arc<Sessions>,
 }
 
 #[async_trait::async_trait]
@@ -67,6 +70,7 @@ impl CallHandler for PeerService {
             method::OBSTACLES => self.obstacles(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             method::JOIN => self.join(&decode(body)?).await.map(encode),
             method::TUNNEL_WRITE => self.tunnels.write(from, decode(body)?).await.map(|()| Bytes::new()),
+            method::SESSION_INPUT => self.sessions.write(decode(body)?).await.map(|()| Bytes::new()),
             other => Err(Refused::new(format!("unknown peer RPC {other}"))),
         }
     }
@@ -81,6 +85,7 @@ impl CallHandler for PeerService {
             method::LOGS => self.logs(decode(body)?).await,
             method::POD_LOGS => self.pod_logs(decode(body)?).await,
             method::EXECUTE => self.execute(decode(body)?).await,
+            method::SESSION_OPEN => self.session(decode(body)?).await,
             other => Err(Refused::new(format!("unknown peer stream {other}"))),
         }
     }
@@ -191,6 +196,7 @@ impl PeerService {
             engine_id: Some(seen.external_id.clone()),
             address: seen.address.clone(),
             exit_code: seen.exit_code,
+            serving: seen.serving.clone(),
         });
         if status.exists && status.status != record.status {
             worker.request_poll();
@@ -242,10 +248,27 @@ impl PeerService {
             follow: request.follow,
             tail: request.tail,
             since: request.since,
-            ..LogOptions::default()
+            replica: request.replica,
+            // Followed output is never held, and its reader's pace bounds it.
+            bytes_max: if request.follow { u64::MAX } else { drivers::limit::LOG_BYTES },
         };
         let caller = self.shared.caller(container.cluster, worker.epoch, "logs");
-        chunks(caller.makes(engine.logs(container.id, &options)).await)
+        let logs = caller.makes(engine.logs(container.id, &options)).await.map(outputs);
+        if !request.follow {
+            return chunks(logs);
+        }
+        // The first message ends the caller's wait for a silent container, and the last tells its exit from a lost connection.
+        let [first, last] = [None, Some(Ended::default())].map(|ended| futures::stream::iter([Ok(Output { ended, ..Output::default() })]));
+        chunks(logs.map(|logs| first.chain(logs).chain(last).boxed()))
+    }
+
+    async fn session(&self, request: SessionOpen) -> Result<ByteStream<Refused>, Refused> {
+        let (engine, container, worker) = self.engine_of(request.key.container).await?;
+        let opened =
+            self.shared.caller(container.cluster, worker.epoch, "session").makes(engine.session(container.cluster, &request)).await;
+        // The command may have started, so no failure invites another attempt.
+        let failed = |error: drivers::Error| futures::stream::iter([Ok(failure(&error))]).boxed();
+        chunks(Ok(opened.map_or_else(failed, |session| self.sessions.add(request.key, session))))
     }
 
     async fn pod_logs(&self, request: PodLogsRequest) -> Result<ByteStream<Refused>, Refused> {
@@ -257,7 +280,7 @@ impl PeerService {
         drop(view);
         let (name, options) = (WorkloadName::from(&pod.spec), LogOptions::default());
         let caller = self.shared.caller(pod.cluster, worker.epoch, "logs");
-        chunks(caller.makes(engine.pod_logs(&name, request.container.as_deref(), &options)).await)
+        chunks(caller.makes(engine.pod_logs(&name, request.container.as_deref(), &options)).await.map(outputs))
     }
 
     /// Registers the caller as the receiver of the output. The worker runs the command, at most once.
@@ -286,8 +309,16 @@ fn encode(message: impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
+fn outputs(bytes: BoxStream<'static, Result<Bytes, drivers::Error>>) -> BoxStream<'static, Result<Output, drivers::Error>> {
+    bytes.map_ok(|data| Output { data, ..Output::default() }).boxed()
+}
+
+fn failure(error: &drivers::Error) -> Output {
+    Output { ended: Some(Ended { exit_code: None, reason: Some(error.to_string()), failure: error.failure().into() }), ..Output::default() }
+}
+
 /// Encodes an output stream. A permanent error in opening it is sent as the stream's only item.
-fn chunks(opened: Result<BoxStream<'static, Result<Bytes, drivers::Error>>, drivers::Error>) -> Result<ByteStream<Refused>, Refused> {
+fn chunks(opened: Result<BoxStream<'static, Result<Output, drivers::Error>>, drivers::Error>) -> Result<ByteStream<Refused>, Refused> {
     let stream = match opened {
         Ok(stream) => stream,
         Err(error) if error.is_final() => futures::stream::iter([Err(error)]).boxed(),
@@ -297,13 +328,10 @@ fn chunks(opened: Result<BoxStream<'static, Result<Bytes, drivers::Error>>, driv
 }
 
 /// Encodes one chunk of output. A permanent engine error becomes a final chunk that carries the kind of failure.
-fn chunk(chunk: Result<Bytes, drivers::Error>) -> Result<Bytes, Refused> {
+fn chunk(chunk: Result<Output, drivers::Error>) -> Result<Bytes, Refused> {
     match chunk {
-        Ok(data) => Ok(encode(Output { data, ended: None })),
-        Err(error) if error.is_final() => {
-            let ended = Ended { exit_code: None, reason: Some(error.to_string()), failure: error.failure().into() };
-            Ok(encode(Output { data: Bytes::new(), ended: Some(ended) }))
-        }
+        Ok(output) => Ok(encode(output)),
+        Err(error) if error.is_final() => Ok(encode(failure(&error))),
         Err(error) => Err(to_refusal(&error)),
     }
 }

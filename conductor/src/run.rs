@@ -26,6 +26,7 @@ use crate::{
     shared::Shared,
     snapshots,
     tunnels::Tunnels,
+    workload::encryption,
 };
 
 /// Reconciles the clusters that this member owns and, on the leader, assigns clusters to members.
@@ -81,6 +82,7 @@ impl Conductor {
             grants: Arc::clone(&self.grants),
             handles: Arc::clone(&self.handles),
             tunnels: self.tunnels(),
+            sessions: Arc::default(),
         })
     }
 
@@ -106,6 +108,7 @@ impl Conductor {
         parts.spawn(until(last.clone(), async move { tunnels.keep_alive().await }));
         parts.spawn(until(last.clone(), fleet::run(Arc::clone(&self.shared))));
         parts.spawn(until(last.clone(), snapshots::run(Arc::clone(&self.shared))));
+        parts.spawn(until(last.clone(), encryption::run(Arc::clone(&self.shared))));
         parts.spawn(ok(stale_health::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
         parts.spawn(ok(outbox::retention::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(outbox::run::run(Arc::clone(&self.shared), self.sinks, last.clone())));

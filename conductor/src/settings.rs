@@ -44,6 +44,8 @@ pub struct Settings {
     /// The members' keys, which decrypt cluster secrets. Without them this member cannot authenticate to engines that require a
     /// certificate.
     pub keyring: Option<Keyring>,
+    /// The address on which containers on this member's host publish their ports. Default: all of the host's.
+    pub publish_address: Option<std::net::IpAddr>,
     /// External store for CA keys. By default they are kept encrypted in the state.
     pub key_store: Option<Arc<KeyStore>>,
     /// Records a span for each attempt at a step. Off by default.
@@ -70,6 +72,7 @@ impl Default for Settings {
             auto_finalize: false,
             events: None,
             keyring: None,
+            publish_address: None,
             key_store: None,
             tracer: Tracer::default(),
         }

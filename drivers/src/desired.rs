@@ -1,5 +1,7 @@
 //! Desired state: the parts of the model's records that a driver may see.
 
+use std::net::IpAddr;
+
 use model::{
     cluster::{Cluster, ClusterSpec, resolved},
     container::{Container, ContainerSpec},
@@ -78,16 +80,18 @@ impl DesiredCluster {
 pub struct DesiredContainer {
     /// The container ID, from which its external name is derived.
     pub id: ContainerId,
-    /// The user's spec. Attached volumes have their IDs filled in.
+    /// The user's spec, decrypted. Attached volumes have their IDs filled in.
     pub spec: ContainerSpec,
     /// The Keystone project that owns the container.
     pub project_id: String,
     /// The name of the node that has its volumes, and on which it must run.
     pub machine: Option<String>,
+    /// The address on which its ports are published; `None` for all of the host's.
+    pub publish_address: Option<IpAddr>,
 }
 
 impl From<&Container> for DesiredContainer {
     fn from(container: &Container) -> Self {
-        Self { id: container.id, spec: container.spec.clone(), project_id: container.project_id.clone(), machine: None }
+        Self { id: container.id, spec: container.spec.clone(), project_id: container.project_id.clone(), ..Self::default() }
     }
 }

@@ -55,15 +55,20 @@
 //! An unsupported call fails with [`Error::Refused`], as the default methods do.
 
 mod nodes;
+mod session;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::{future::BoxFuture, stream::BoxStream};
-use model::id::{ClusterId, ContainerId, WorkloadId};
+use model::{
+    id::{ClusterId, ContainerId, WorkloadId},
+    peer::session::SessionOpen,
+};
 
 pub use bytes::Bytes;
 pub use nodes::{Cordon, Drain, EngineNode, JoinToken, NodeDrain, NodeReport};
+pub use session::{Session, SessionInput, SessionOutput};
 
 use crate::{
     desired::{DesiredCluster, DesiredContainer},
@@ -219,6 +224,11 @@ pub trait Engine: Send + Sync {
         unsupported("execute")
     }
 
+    /// Starts an interactive command in a running container. **Not idempotent.** Timeout for starting: [`limit::OPEN`].
+    async fn session(&self, _cluster: ClusterId, _request: &SessionOpen) -> Result<Session, Error> {
+        unsupported("interactive commands")
+    }
+
     /// Lists the cluster's workloads, ordered by ID, for adoption and the orphan sweep. Timeout: [`limit::LOOK`].
     async fn workloads(&self, _cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {
         unsupported("pods, services and replication controllers")
@@ -268,7 +278,7 @@ pub struct LogOptions {
     pub stdout: bool,
     /// Standard error.
     pub stderr: bool,
-    /// Prefixes each line with its timestamp.
+    /// Prefixes each line with its timestamp. The Docker API then yields one chunk per timestamp.
     pub timestamps: bool,
     /// Streams until the container exits or the stream is dropped.
     pub follow: bool,
@@ -278,11 +288,22 @@ pub struct LogOptions {
     pub since: Option<u32>,
     /// The size in bytes at which the output is truncated.
     pub bytes_max: u64,
+    /// The replica of a container, from 0.
+    pub replica: u32,
 }
 
 impl Default for LogOptions {
     fn default() -> Self {
-        Self { stdout: true, stderr: true, timestamps: false, follow: false, tail: None, since: None, bytes_max: limit::LOG_BYTES }
+        Self {
+            stdout: true,
+            stderr: true,
+            timestamps: false,
+            follow: false,
+            tail: None,
+            since: None,
+            bytes_max: limit::LOG_BYTES,
+            replica: 0,
+        }
     }
 }
 

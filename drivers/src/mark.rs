@@ -16,6 +16,11 @@ pub const NAME: &str = "jeroboam.name";
 /// Label with the operation that wrote the resource.
 pub const OPERATION: &str = "jeroboam.operation";
 
+/// Label with the number of replicas, on a container that [serves](model::container::ContainerSpec::serves).
+pub const REPLICAS: &str = "jeroboam.replicas";
+/// Label with the index of a replica on a single engine, except for the first.
+pub const REPLICA: &str = "jeroboam.replica";
+
 /// Label with the workload ID.
 pub const WORKLOAD: &str = "jeroboam.workload";
 

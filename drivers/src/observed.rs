@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::{
     cluster::Health,
-    container::ContainerStatus,
+    container::{ContainerStatus, Serving},
     id::{ClusterId, ContainerId, OperationId},
 };
 
@@ -118,4 +118,6 @@ pub struct ObservedContainer {
     pub image: String,
     /// The address in the cluster's network, while it is running.
     pub address: Option<String>,
+    /// The state of its replicas, health checks and ports, if it [serves](model::container::ContainerSpec::serves).
+    pub serving: Option<Serving>,
 }

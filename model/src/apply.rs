@@ -201,6 +201,8 @@ fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
         Command::CatalogSet(command) => catalog::apply::set(context, &command),
         Command::FleetSet(command) => catalog::fleet::set(context, command),
         Command::FleetAdvance(command) => catalog::fleet::advance(context, &command),
+        Command::SpecEncrypt(command) => cluster_secrets::envelope::encrypt(context, command),
+        Command::ContainerSession(command) => container::apply::session(context, &command),
         Command::SecretsRotate(command) => cluster_secrets::apply::rotate(context, &command),
     }
 }

@@ -76,6 +76,11 @@ pub trait Capabilities: Debug + Sync {
         false
     }
 
+    /// Whether a cluster's containers run on a member's host, and so publish their ports there.
+    fn shares_host(&self, _coe: &str) -> bool {
+        false
+    }
+
     /// The most nodes in one node group, if the driver has a limit.
     fn max_group_size(&self, _coe: &str) -> Option<u32> {
         None

@@ -80,6 +80,9 @@ pub struct Meta {
     /// The latest proposal of each member, ordered by member. See `idempotency::origin`.
     #[prost(message, repeated, tag = "180")]
     pub latest: Vec<Origin>,
+    /// Entries and files from up to this log index may have specs in plain text that are now encrypted or deleted; 0 if there are none.
+    #[prost(uint64, tag = "240")]
+    pub plaintext_until: u64,
 }
 
 /// The key of the row within its table.

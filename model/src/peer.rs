@@ -9,13 +9,14 @@ use prost::Message;
 
 use crate::{
     cluster::{Observed, obstacle::Obstacle},
-    container::ContainerStatus,
+    container::{ContainerStatus, Serving},
     id::{ClusterId, ContainerId, OperationId, WorkloadId},
     ownership::Reason,
 };
 
 pub mod join;
 pub mod plan;
+pub mod session;
 
 /// RPC method names.
 pub mod method {
@@ -49,6 +50,10 @@ pub mod method {
     pub const POD_LOGS: &str = "pod.logs";
     /// [`super::ExecuteRequest`] → stream of [`super::Output`], the last with `ended`.
     pub const EXECUTE: &str = "container.execute";
+    /// [`super::session::SessionOpen`] → stream of [`super::Output`], the first empty and the last with `ended`.
+    pub const SESSION_OPEN: &str = "session.open";
+    /// [`super::session::SessionInput`] → nothing; to the member that has opened the session.
+    pub const SESSION_INPUT: &str = "session.input";
 }
 
 /// A member's request to the leader for a lease.
@@ -197,6 +202,9 @@ pub struct ObserveContainerResponse {
     /// The exit code, if the process has exited.
     #[prost(int64, optional, tag = "6")]
     pub exit_code: Option<i64>,
+    /// The state of its replicas, health checks and ports.
+    #[prost(message, optional, tag = "240")]
+    pub serving: Option<Serving>,
 }
 
 /// Asks the owner to poll a cluster now.
@@ -247,6 +255,9 @@ pub struct LogsRequest {
     /// Omits lines before this Unix time, in seconds.
     #[prost(uint32, optional, tag = "7")]
     pub since: Option<u32>,
+    /// The replica, from 0.
+    #[prost(uint32, tag = "240")]
+    pub replica: u32,
 }
 
 /// Asks the owner to stream the logs of one container of a pod.
@@ -278,9 +289,12 @@ pub struct Output {
     /// Bytes, both streams interleaved.
     #[prost(bytes = "bytes", tag = "1")]
     pub data: bytes::Bytes,
-    /// Set in the last message: the result of an execute, or the engine's error for any stream.
+    /// Set in the last message: the result of a command, the end of followed logs, or the engine's error for any stream.
     #[prost(message, optional, tag = "2")]
     pub ended: Option<Ended>,
+    /// Whether the bytes are from standard error. Only sessions tell.
+    #[prost(bool, tag = "240")]
+    pub stderr: bool,
 }
 
 /// The result of an execute, or the error that ended a stream.

@@ -127,6 +127,8 @@ pub enum Index {
     WorkloadByProjectName = 162,
     /// Snapshots that their cluster's owner has to take or to delete.
     SnapshotUnfinished = 230,
+    /// Containers by the host ports that they take; see [`crate::container::port`].
+    ContainerByPort = 240,
 }
 
 /// Returns a record's key prefixed with its table.

@@ -25,7 +25,10 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 14;
+pub const VERSION: u32 = 15;
+
+/// The cluster version of containers that serve, their streams, and encrypted specs.
+pub const SERVING: u32 = 15;
 
 /// The cluster version of an empty state, and the lowest that this build writes. Older builds were never released; they stop with an error
 /// at the first entry of this version.
@@ -66,6 +69,10 @@ pub enum Gate {
     UpgradedKubeTag,
     /// The user who rotates a cluster's credentials becomes its `user_id`.
     RotationChangesUser,
+    /// Containers store their exit code, and the state of their replicas, health checks and ports.
+    ContainerDetails,
+    /// A workload that the engine refuses to create is deleted.
+    RefusedWorkloadsAreDeleted,
 }
 
 impl Gate {
@@ -84,6 +91,7 @@ impl Gate {
             | Self::ReachedSizes
             | Self::UpgradedKubeTag
             | Self::RotationChangesUser => 12,
+            Self::ContainerDetails | Self::RefusedWorkloadsAreDeleted => SERVING,
         };
         cluster_version >= since
     }
@@ -108,6 +116,11 @@ pub fn needed(command: &Command) -> u32 {
         | Command::CatalogSet(_)
         | Command::FleetSet(_)
         | Command::FleetAdvance(_) => 14,
+        Command::ContainerCreate(command) if command.spec.is_extended() => SERVING,
+        Command::ContainerUpdate(command) if command.spec.is_extended() => SERVING,
+        Command::WorkloadCreate(command) if command.spec.envelope.is_some() => SERVING,
+        Command::WorkloadUpdate(command) if command.spec.envelope.is_some() => SERVING,
+        Command::SpecEncrypt(_) | Command::ContainerSession(_) => SERVING,
         _ => FIRST,
     }
 }
@@ -155,6 +168,10 @@ pub(crate) fn raise(context: &mut Context<'_>, command: &RaiseVersion) -> Comman
     }
     if Gate::QuotasForAllResources.is_open(command.version) && !Gate::QuotasForAllResources.is_open(present) {
         quota::counter::initialize(context.tables)?;
+    }
+    let had_specs = context.meta.containers > 0 || context.meta.workloads > 0;
+    if (present + 1..=command.version).contains(&SERVING) && had_specs && !context.meta.wrapped_by.is_empty() {
+        context.meta.plaintext_until = context.index;
     }
     context.meta.version = command.version;
     context.changes.push(Change::Version);

@@ -140,8 +140,8 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
     handle.serve(Arc::new(PeerRouter::new(handle.clone(), keyring.clone(), conductor.answers(), Arc::downgrade(diagnostics))));
     let (fatal, fatal_reason) = watch::channel(None);
-    let handler =
-        Arc::new(ControlHandler::new(handle.clone(), config.peer.tls_dir.is_none(), keyring.clone(), Arc::downgrade(diagnostics)));
+    let (backups, insecure) = (Backups::new(handle.clone(), &config), config.peer.tls_dir.is_none());
+    let handler = Arc::new(ControlHandler::new(handle.clone(), insecure, keyring.clone(), Arc::downgrade(diagnostics), backups.clone()));
     let settings = api::Settings {
         keyring: keyring.clone(),
         key_store,
@@ -166,7 +166,6 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let serve = RestServer::new(listener, api::router(app.clone()), config.api.clone(), tls, Some(conductor.tunnels()));
     app.add_metrics(serve.metrics());
     let limit = config.stop.requests;
-    let backups = Backups::new(handle.clone(), &config);
     let scheduler = config.backup.as_ref().map(|schedule| Scheduler::new(backups.clone(), schedule, &app));
     let control_socket = ControlSocket::open(&config.member.data_dir)?;
     let record = registration::record(&config, &handle, &platform, opens_secrets);
@@ -214,6 +213,7 @@ fn conductor_settings(config: &Config) -> conductor::Settings {
         auto_finalize: config.cluster.auto_finalize,
         events: Some((config.events.keep, config.events.backlog)),
         stop: config.stop.conductor,
+        publish_address: config.publish_address(),
         ..conductor::Settings::default()
     }
 }
@@ -228,6 +228,7 @@ fn api_settings(config: &Config) -> api::Settings {
         trust_forwarded: config.api.trust_forwarded,
         drivers: config.api.drivers.clone(),
         tenant_machines: config.tenant_machines,
+        own_ports: config.own_ports(),
         certificate_lifetime: config.api.certificate_lifetime,
         credential_lifetime: config.api.credential_lifetime,
         snapshots: config.drivers.openstack.as_ref().is_some_and(|settings| settings.snapshots.is_some()),

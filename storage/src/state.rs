@@ -204,6 +204,11 @@ impl State {
         if deletions > 0 && deletions * 100 >= all * DELETIONS_PERCENT { live.engine.compact() } else { Pending::ready(Ok(())) }
     }
 
+    /// Rewrites the files without the old versions of rows, except those that an open view can still read.
+    pub fn compact(&self) -> Pending<()> {
+        self.live().engine.compact()
+    }
+
     /// Returns the engine's statistics.
     pub fn counters(&self) -> Counters {
         self.live().engine.counters()

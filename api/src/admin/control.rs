@@ -6,6 +6,9 @@
 use std::fmt::Debug;
 
 use async_trait::async_trait;
+use axum::body::Body as HttpBody;
+use bytes::Bytes;
+use futures::stream::BoxStream;
 use http::header;
 use model::{Actor, Command, command::IdempotencyKey};
 use raft::Write;
@@ -15,7 +18,11 @@ use serde_json::Value;
 use super::RULE;
 use crate::{
     error::Error,
-    rest::{call::Call, decode::Fields, reply::Reply},
+    rest::{
+        call::Call,
+        decode::Fields,
+        reply::{MediaType, Raw, Reply},
+    },
 };
 
 /// The sender of a command.
@@ -42,6 +49,12 @@ pub trait Control: Debug + Send + Sync {
     /// # Errors
     /// Fails if `command` is not a known command.
     async fn execute(&self, command: Value, operator: &Operator) -> Result<Value, serde_json::Error>;
+
+    /// Starts a backup, and returns its bytes.
+    ///
+    /// # Errors
+    /// The reason why none can be taken now.
+    async fn backup(&self, operator: &Operator) -> Result<BoxStream<'static, std::io::Result<Bytes>>, String>;
 }
 
 #[derive(Deserialize)]
@@ -71,4 +84,19 @@ pub(crate) async fn command(call: &Call<'_>) -> Result<Reply<Value>, Error> {
     let answer = control.execute(command, &operator).await.map_err(unknown)?;
     // Some responses contain secrets.
     Ok(Reply::json(&answer)?.with(header::CACHE_CONTROL, "no-store"))
+}
+
+/// A backup file.
+pub(crate) enum BackupFile {}
+
+impl MediaType for BackupFile {
+    const NAME: &'static str = "application/octet-stream";
+}
+
+/// `GET /v1/jeroboam/backup`
+pub(crate) async fn backup(call: &Call<'_>) -> Result<Reply<Raw<BackupFile>>, Error> {
+    call.allow(RULE)?;
+    let control = call.app.settings.control.as_ref().ok_or_else(|| Error::missing("this member does not serve backups"))?;
+    let bytes = control.backup(&Operator { actor: call.actor(), key: None }).await.map_err(Error::busy)?;
+    Ok(Reply::raw(HttpBody::from_stream(bytes)).with(header::CACHE_CONTROL, "no-store"))
 }

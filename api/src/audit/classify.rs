@@ -66,6 +66,7 @@ fn of_operation(event: &Event) -> Option<(&'static str, &str)> {
 fn of_container(event: &Event) -> Option<&'static str> {
     match event.action.as_str() {
         "updated" => Some("update"),
+        "session" => Some("execute"),
         "deleted" if event.kind == "cluster.delete" => Some("delete"),
         _ => None,
     }
@@ -77,7 +78,7 @@ fn of_workload(event: &Event) -> Option<&str> {
         "created" => Some("create"),
         "updated" => Some("update"),
         "deleted" => Some("delete"),
-        "status" => event.kind.split_once('.').map(|(_, action)| action),
+        "status" | "refused" => event.kind.split_once('.').map(|(_, action)| action),
         _ => None,
     }
 }

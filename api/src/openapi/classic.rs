@@ -2,7 +2,11 @@
 
 use super::line::{Body, Line, fields, patch, plain};
 use crate::resource::{
-    certificate::current as certificate, container::classic as container, keypair::classic as keypair, node::classic as node, template,
+    certificate::current as certificate,
+    container::{classic as container, session},
+    keypair::classic as keypair,
+    node::classic as node,
+    template,
     workload::classic as workload,
 };
 
@@ -34,7 +38,9 @@ pub(super) const LINES: &[Line] = &[
     plain("PUT /v1/containers/{container}/reboot", "Restarts a container, at most once."),
     plain("PUT /v1/containers/{container}/pause", "Pauses a container."),
     plain("PUT /v1/containers/{container}/unpause", "Unpauses a container."),
-    plain("GET /v1/containers/{container}/logs", "Returns a container's logs."),
+    plain("GET /v1/containers/{container}/logs", "Returns a container's logs; with follow, streams them as server-sent events."),
+    fields("POST /v1/containers/{container}/sessions", session::declare_open, "Starts an interactive command, and streams its output."),
+    fields("POST /v1/containers/{container}/sessions/{session}", session::declare_input, "Sends input to an interactive command."),
     Line {
         route: "PUT /v1/containers/{container}/execute",
         body: Body::Optional(container::declare_execute),

@@ -133,6 +133,7 @@ pub(super) const LINES: &[Line] = &[
     plain("GET /v1/jeroboam/orphans", "Lists orphaned backend resources."),
     fields("POST /v1/jeroboam/clusters/{cluster}/reset-status", admin::operations::declare_fields, "Resets a cluster's status."),
     plain("GET /v1/jeroboam/events", "Lists events."),
+    plain("GET /v1/jeroboam/backup", "Streams a backup of the whole state."),
     plain("GET /v1/jeroboam/watch", "Streams events."),
     plain("GET /v1/jeroboam/audit", "Streams CADF audit records."),
     plain("GET /v1/jeroboam/sinks", "Lists event sinks and their progress."),

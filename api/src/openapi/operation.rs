@@ -109,10 +109,10 @@ fn query(name: &str) -> Value {
     match name {
         "limit" => json!({ "type": "integer", "minimum": 1 }),
         "sort_dir" => json!({ "enum": ["asc", "desc"] }),
-        "force" | "rollback" | "all_tenants" | "stuck" => json!({ "type": "boolean" }),
+        "force" | "rollback" | "all_tenants" | "stuck" | "follow" => json!({ "type": "boolean" }),
         "since" | "until" => json!({ "type": "string", "format": "date-time" }),
-        "without" | "drain" => json!({ "type": "integer", "minimum": 1 }),
-        "member" => json!({ "type": "integer", "minimum": 0 }),
+        "without" | "drain" | "replica" => json!({ "type": "integer", "minimum": 1 }),
+        "member" | "tail" => json!({ "type": "integer", "minimum": 0 }),
         "goal" => json!({ "enum": ["now", "even"] }),
         "state" => json!({ "enum": ["open", "succeeded", "failed", "superseded", "unknown", "cancelled"] }),
         _ => json!({ "type": "string" }),
@@ -169,6 +169,11 @@ fn field(note: &Note) -> Value {
             json!({ "type": kind("array"), "maxItems": max, "items": { "type": ["string", "integer"] } })
         }
         Kind::Texts { max } => json!({ "type": kind("array"), "maxItems": max, "items": { "type": "string" } }),
+        Kind::Object(notes) => {
+            let mut schema = fields(notes);
+            schema["type"] = kind("object");
+            schema
+        }
         Kind::Objects { max, fields: notes } => json!({ "type": kind("array"), "maxItems": max, "items": fields(notes) }),
     }
 }

@@ -22,6 +22,12 @@ impl Query {
         crate::rest::decode::scalar::word(text).map(Some).ok_or_else(|| Error::invalid(format!("{name} must be a boolean")))
     }
 
+    /// Returns a parameter that is a number within `range`. Fails with 400 for any other value.
+    pub(crate) fn number(&self, name: &str, range: std::ops::RangeInclusive<u32>) -> Result<Option<u32>, Error> {
+        let invalid = || Error::invalid(format!("{name} must be an integer from {} to {}", range.start(), range.end()));
+        self.get(name).map(|text| text.parse().ok().filter(|number| range.contains(number)).ok_or_else(invalid)).transpose()
+    }
+
     /// Returns all parameters except those in `but`.
     pub(crate) fn others<'a>(&'a self, but: &'a [&str]) -> impl Iterator<Item = (&'a str, &'a str)> {
         self.pairs.iter().map(|(key, value)| (key.as_str(), value.as_str())).filter(|(key, _)| !but.contains(key))

@@ -287,7 +287,8 @@ fn accepts(headers: &HeaderMap, form: Form) -> Result<(), Error> {
         let Ok(text) = value.to_str() else { continue };
         for range in text.split(',') {
             let kind = range.split(';').next().unwrap_or_default().trim();
-            if matches!(kind, "*/*" | "application/*") || kind.eq_ignore_ascii_case("application/json") {
+            let is_stream = form == Form::JsonOrEvents && kind.eq_ignore_ascii_case("text/event-stream");
+            if is_stream || matches!(kind, "*/*" | "application/*") || kind.eq_ignore_ascii_case("application/json") {
                 return Ok(());
             }
             any |= !kind.is_empty();

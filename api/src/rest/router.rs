@@ -49,6 +49,8 @@ pub(crate) enum Form {
     Json,
     /// JSON out; also accepts a form body.
     Mixed,
+    /// JSON, or server-sent events on request.
+    JsonOrEvents,
     /// The response is not JSON.
     AnyType,
 }
@@ -265,7 +267,9 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Put "/v1/containers/{container}/reboot", NONE, Json, container::classic::reboot),
     line!(Put "/v1/containers/{container}/pause", NONE, Json, container::classic::pause),
     line!(Put "/v1/containers/{container}/unpause", NONE, Json, container::classic::unpause),
-    line!(Get "/v1/containers/{container}/logs", NONE, Json, container::classic::logs),
+    line!(Get "/v1/containers/{container}/logs", &["after", "follow", "replica", "tail"], JsonOrEvents, container::logs::show),
+    line!(Post "/v1/containers/{container}/sessions", NONE, AnyType, container::session::open),
+    line!(Post "/v1/containers/{container}/sessions/{session}", NONE, Json, container::session::input),
     line!(Put "/v1/containers/{container}/execute", &["command"], Mixed, container::classic::execute),
     line!(Get "/v1/pods", PODS, Json, workload::classic::list::<Pod>),
     line!(Post "/v1/pods", NONE, Json, workload::classic::create::<Pod>),
@@ -333,6 +337,7 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Get "/v1/jeroboam/plan", &["goal", "without", "drain", "limit"], Json, admin::plan::show),
     line!(Post "/v1/jeroboam/rebalance", NONE, Json, admin::plan::even),
     line!(Post "/v1/jeroboam/control", NONE, Json, admin::control::command),
+    line!(Get "/v1/jeroboam/backup", NONE, AnyType, admin::control::backup),
     line!(Post "/v1/jeroboam/import/clustertemplate", NONE, Json, template::import::create),
     line!(Post "/v1/jeroboam/import/quota", NONE, Json, quota::import::create),
     line!(Put "/v1/jeroboam/catalog/{template}", NONE, Json, catalog::set),

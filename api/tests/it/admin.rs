@@ -1,5 +1,6 @@
 //! The operator API.
 
+use futures::stream::BoxStream;
 use model::{Command, command::RaiseVersion};
 use raft::Write;
 use serde_json::{Value, json};
@@ -110,6 +111,10 @@ impl api::Control for Echo {
     async fn execute(&self, command: Value, operator: &api::Operator) -> Result<Value, serde_json::Error> {
         Ok(json!([serde_json::from_value::<String>(command)?, operator.actor.user_id, operator.key.is_some()]))
     }
+
+    async fn backup(&self, operator: &api::Operator) -> Result<BoxStream<'static, std::io::Result<bytes::Bytes>>, String> {
+        Ok(Box::pin(futures::stream::iter([Ok(operator.actor.user_id.clone().into())])))
+    }
 }
 
 #[tokio::test]
@@ -118,6 +123,8 @@ async fn admin_commands_run_as_the_caller() {
     let post = |body: &str| server.post("/v1/jeroboam/control", body);
     let answer = post(r#"{"command": "status"}"#).as_("admin").header("idempotency-key", "once").send().await.is(200);
     assert_eq!((answer.json(), answer.header("cache-control")), (json!(["status", "root", true]), Some("no-store")));
+    assert_eq!(server.get("/v1/jeroboam/backup").as_("admin").send().await.is(200).text, "root");
+    server.get("/v1/jeroboam/backup").send().await.is(403);
     post(r#"{"command": "status"}"#).send().await.is(403);
     post(r#"{"command": "status"}"#).anonymous().send().await.is(401);
     for wrong in ["{}", r#"{"command": 7}"#, r#"{"command": "status", "more": 1}"#] {

@@ -56,6 +56,73 @@ async fn container_create_stop_and_actions() {
 }
 
 #[tokio::test]
+async fn serving_fields_are_checked_and_kept_through_a_patch() {
+    let server = with_bay().await;
+    let create = |fields: &str| server.post("/v1/containers", &format!(r#"{{"name":"c","image":"i","bay_uuid":"bay",{fields}}}"#)).send();
+    for (fields, named) in [
+        (r#""ports":[80]"#, "ports"),
+        (r#""ports":{"80":8080}"#, "ports"),
+        (r#""ports":[{"host_port":8080}]"#, "container_port"),
+        (r#""ports":[{"container_port":0}]"#, "container_port"),
+        (r#""ports":[{"container_port":80.5}]"#, "container_port"),
+        (r#""ports":[{"container_port":80,"host_port":65536}]"#, "host_port"),
+        (r#""ports":[{"container_port":80,"hostPort":8080}]"#, "hostPort"),
+        (r#""ports":[{"container_port":80,"protocol":"sctp"}]"#, "protocol"),
+        (r#""restart_policy":"on-failure:3""#, "restart_policy"),
+        (r#""replicas":0"#, "replicas"),
+        (r#""replicas":true"#, "replicas"),
+        (r#""replicas":33"#, "replicas"),
+        (r#""health_check":"true""#, "health_check"),
+        (r#""health_check":{"command":" "}"#, "command"),
+        (r#""health_check":{"command":"true","interval":"5m"}"#, "interval"),
+        (r#""health_check":{"command":"true","test":[]}"#, "test"),
+        (r#""registry":{"username":"u"}"#, "password"),
+        (r#""registry":{"username":"u","password":["not-shown"]}"#, "password"),
+        (r#""registry":"u:not-shown""#, "registry"),
+    ] {
+        let text = create(fields).await.is(400).text;
+        assert!(text.contains(named) && !text.contains("not-shown"), "{fields}: {text}");
+    }
+    let fields = r#""ports":[{"container_port":53,"host_port":5353,"protocol":"udp"}],"replicas":2,"restart_policy":"unless-stopped",
+        "health_check":{"command":"true"},"environment":{"A":"b"}"#;
+    let mut created = create(fields).await.is(201).json();
+    assert_eq!(created["ports"], json!([{"container_port": 53, "host_port": 5353, "protocol": "udp", "addresses": []}]));
+    let mut patched = server.patch("/v1/containers/c", r#"[{"op":"replace","path":"/name","value":"d"}]"#).send().await.is(200).json();
+    for field in ["ports", "replicas", "restart_policy", "health_check", "environment"] {
+        assert!(!created[field].is_null() && created[field].take() == patched[field].take(), "{field}");
+    }
+    server.patch("/v1/containers/d", r#"[{"op":"replace","path":"/replicas","value":3}]"#).send().await.is(400);
+    for query in ["tail=-1", "tail=x", "follow=maybe", "replica=0", "after=x"] {
+        server.get(&format!("/v1/containers/d/logs?{query}")).send().await.is(400);
+    }
+}
+
+#[tokio::test]
+async fn a_session_runs_once_and_only_in_its_project() {
+    let server = with_bay().await;
+    let created = server.post("/v1/containers", r#"{"image":"i","bay_uuid":"bay"}"#).send().await.is(201).json();
+    let path = format!("/v1/containers/{}/sessions", created["uuid"].as_str().unwrap());
+    let open = || server.post(&path, r#"{"command":"sh -c secret"}"#).header("idempotency-key", "once");
+    open().as_("other").send().await.is(404);
+    let events = open().send().await.is(200).text;
+    assert!(events.ends_with("event: stdout\ndata: {\"data\":\"aGk=\"}\n\nevent: end\ndata: {\"exit_code\":3}\n\n"), "{events}");
+    open().send().await.is(409);
+    let logged = server.get("/v1/clusters/bay/events?type=container.session").send().await.is(200);
+    assert!(logged.json()["events"].as_array().unwrap().len() == 1 && !logged.text.contains("secret"), "{}", logged.text);
+
+    let input = format!("{path}/{}", events.split('"').nth(3).unwrap());
+    for (token, body, status) in [
+        ("member", r#"{"data":"aGk=","offset":0}"#, 204),
+        ("other", r#"{"data":"aGk=","offset":0}"#, 404),
+        ("member", r#"{"data":"aGk="}"#, 400),
+        ("member", r#"{"data":"h i","offset":0}"#, 400),
+    ] {
+        server.post(&input, body).as_(token).send().await.is(status);
+    }
+    server.post(&format!("{path}/99.x"), "{}").send().await.is(404);
+}
+
+#[tokio::test]
 async fn failure_cause_decides_the_status_code() {
     let server = with_bay().await;
     let create = |image: &str, bay: &str| server.post("/v1/containers", &format!(r#"{{"image":"{image}","bay_uuid":"{bay}"}}"#));

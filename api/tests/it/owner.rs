@@ -118,6 +118,7 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
                 status: ContainerStatus::Stopped.into(),
                 reason: None,
                 engine_id: Some("e1".to_owned()),
+                ..Default::default()
             }],
             _ => Vec::new(),
         },
@@ -149,6 +150,7 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
 impl CallHandler for Owner {
     async fn call(&self, _: MemberId, called: &str, body: Bytes) -> Result<Bytes, Refused> {
         match called {
+            method::SESSION_INPUT => Ok(Bytes::new()),
             // A node group named `retired` is an obstacle.
             method::OBSTACLES => {
                 let view = self.handle.read(Consistency::Stale, soon()).await.unwrap().view;
@@ -193,9 +195,15 @@ impl CallHandler for Owner {
     }
 
     async fn stream(&self, _: MemberId, called: &str, body: Bytes) -> Result<ByteStream<Refused>, Refused> {
-        let output = |data: &str, ended| Ok(Bytes::from(Output { data: Bytes::copy_from_slice(data.as_bytes()), ended }.encode_to_vec()));
+        let output = |data: &str, ended| {
+            Ok(Bytes::from(Output { data: Bytes::copy_from_slice(data.as_bytes()), ended, stderr: false }.encode_to_vec()))
+        };
         match called {
             method::LOGS | method::POD_LOGS => Ok(futures::stream::iter([output("line 1\n", None), output("line 2\n", None)]).boxed()),
+            method::SESSION_OPEN => {
+                let ended = Some(Ended { exit_code: Some(3), ..Ended::default() });
+                Ok(futures::stream::iter([output("", None), output("hi", None), output("", ended)]).boxed())
+            }
             method::EXECUTE => {
                 let asked = ExecuteRequest::decode(body).map_err(|error| Refused::new(error.to_string()))?;
                 let reading = self.handle.read(Consistency::AtLeast(asked.index), soon()).await.unwrap();

@@ -106,3 +106,24 @@ async fn changing_the_template_during_a_create_does_not_bypass_the_check() {
         assert!(matches!(outcome, (200, 403) | (400, 202)), "exactly one of them must succeed: {outcome:?}");
     }
 }
+
+#[tokio::test]
+async fn a_tenant_cannot_take_the_ports_of_a_members_host() {
+    let backend = cloud::start(&[("member", "alice", "a", cloud::MEMBER), ("admin", "root", "a", cloud::ADMIN)]).await;
+    let server =
+        Server::start_as(cloud::identity(&backend, KeystoneSettings::default()), |settings| settings.own_ports = vec![30_001]).await;
+    crate::owner::start(&server);
+    create(&server, "member", &template(&server, "t", "swarm").await).await.is(202);
+    crate::clusters::settled(&server, "/v1/clusters/r", "CREATE_COMPLETE").await;
+    for (token, host_port, replicas, status) in
+        [("member", 22, 1, 403), ("member", 30_001, 1, 403), ("member", 30_000, 2, 403), ("member", 32_767, 2, 403)].into_iter().chain([
+            ("admin", 30_001, 1, 403),
+            ("admin", 443, 1, 201),
+            ("member", 30_000, 1, 201),
+            ("member", 30_000, 1, 409),
+        ])
+    {
+        let body = json!({"image": "i", "bay_uuid": "r", "replicas": replicas, "ports": [{"container_port": 80, "host_port": host_port}]});
+        server.post("/v1/containers", &body.to_string()).as_(token).send().await.is(status);
+    }
+}

@@ -139,8 +139,10 @@ async fn failed_create_is_a_client_or_engine_error() {
     server.post("/v1/pods", &with_manifest("none", POD)).send().await.is(400);
     server.post("/v1/bays", r#"{"name":"swarm","baymodel_id":"s"}"#).send().await.is(201);
     assert!(server.post("/v1/pods", &with_manifest("swarm", POD)).send().await.is(400).text.contains("kubernetes"));
-    let failed = server.get("/v1/pods/web").send().await.is(200).json();
-    assert_eq!(failed["status"], "Failed", "the record says what became of it");
+    let failed = server.get("/v1/pods/other").send().await.is(200).json();
+    assert_eq!(failed["status"], "Failed", "an engine that did not respond may have it");
+    server.get("/v1/pods/web").send().await.is(404);
+    made(POD).send().await.is(201);
 }
 
 #[tokio::test]

@@ -28,6 +28,7 @@ use model::{
     operation::{self, Subject},
     peer::Orphan,
     record::{self, Index},
+    version::Gate,
     workload::{Workload, WorkloadStatus},
 };
 use raft::{Consistency, Reading, handle::SharedView};
@@ -193,9 +194,10 @@ pub(crate) fn diff(
     let acted: Vec<_> = open.iter().map(operation::Operation::subject).collect();
     let idle = |subject| !busy(subject) && !acted.contains(&subject);
     if let Some(containers) = &seen.containers {
+        let has_details = Gate::ContainerDetails.is_open(model::meta::cluster_version(&**view)?);
         for record in container::query::of_cluster(&**view, cluster.id, &Page::ALL)? {
             if record.revision <= seen.before.index && idle(Subject::Container(record.id)) {
-                observation.containers.extend(container_diff(&record, containers));
+                observation.containers.extend(container_diff(&record, containers, has_details));
             }
         }
     }
@@ -217,17 +219,21 @@ pub(crate) fn diff(
     Ok((!nothing).then_some(observation))
 }
 
-fn container_diff(record: &Container, seen: &[ObservedContainer]) -> Option<ContainerObservation> {
+/// `has_details` tells whether apply stores exit codes and the state of serving. If not, they would differ at every poll.
+fn container_diff(record: &Container, seen: &[ObservedContainer], has_details: bool) -> Option<ContainerObservation> {
     let Some(seen) = seen.iter().find(|seen| seen.id == record.id) else {
         let gone = record.engine_id.is_some() && record.status() != ContainerStatus::Error && record.wanted() != Wanted::Deleted;
         return gone.then(|| ContainerObservation {
             id: record.id,
             status: ContainerStatus::Error.into(),
             reason: Some("the container no longer exists on the engine".to_owned()),
-            engine_id: None,
+            ..ContainerObservation::default()
         });
     };
     let observation = workload::act::container_observation(seen);
+    if has_details && (record.exit_code, &record.serving) != (observation.exit_code, &observation.serving) {
+        return Some(observation);
+    }
     let same =
         record.status == observation.status && record.engine_id == observation.engine_id && record.status_reason == observation.reason;
     // Keep a failed operation's reason until the status changes.

@@ -210,7 +210,7 @@ impl Step {
                     workload::act::call_container(&home, &mark, (step, &self.operation), container, caller.clone()).await?
                 }
                 Act::Workload { engine, workload, caller } => {
-                    workload::act::call_workload(engine, &mark, &self.operation, workload, caller.clone()).await?
+                    workload::act::call_workload((&self.shared, engine), &mark, &self.operation, workload, caller.clone()).await?
                 }
             };
             pacer.called(effect.again).await?;
@@ -469,7 +469,7 @@ impl Step {
 
 /// Sends the final message to the caller. A stalled reader sees only the end of the stream.
 fn send_end(caller: &mpsc::Sender<Output>, ended: Ended) {
-    if caller.try_send(Output { data: bytes::Bytes::new(), ended: Some(ended) }).is_err() {
+    if caller.try_send(Output { ended: Some(ended), ..Output::default() }).is_err() {
         tracing::debug!("failed to send the end of an execution to its caller");
     }
 }

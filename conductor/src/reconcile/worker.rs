@@ -384,9 +384,7 @@ impl Worker {
             let failure = ended.map_or(0, |operation| operation.failure);
             let reason = ended.and_then(|operation| operation.reason.clone()).unwrap_or_else(|| "operation not found".to_owned());
             // A caller that has gone can read the reason from the operation.
-            caller
-                .try_send(Output { data: bytes::Bytes::new(), ended: Some(Ended { reason: Some(reason), failure, ..Ended::default() }) })
-                .ok();
+            caller.try_send(Output { ended: Some(Ended { reason: Some(reason), failure, ..Ended::default() }), ..Output::default() }).ok();
         }
     }
 

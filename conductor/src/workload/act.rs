@@ -15,7 +15,11 @@ use tokio::sync::mpsc;
 
 use crate::{
     reconcile::effect::Effect,
-    workload::volumes::{ATTACH, ContainerHost, REMOVE},
+    shared::Shared,
+    workload::{
+        encryption,
+        volumes::{ATTACH, ContainerHost, REMOVE},
+    },
 };
 
 /// Time a reader of output may stall before it is dropped. The command keeps running.
@@ -36,7 +40,7 @@ pub(crate) async fn call_container(
         _ => {}
     }
     let seen = match operation.kind() {
-        Kind::ContainerCreate => match home.with_volumes(mark, container).await? {
+        Kind::ContainerCreate => match home.with_volumes(mark, &encryption::decrypted(home.shared, container).await?).await? {
             Progress::Done(desired) => engine.create(mark, &desired).await?,
             Progress::Working { poll_after } => return Ok(Effect { again: Some(poll_after), ..Effect::default() }),
         },
@@ -59,12 +63,19 @@ pub(crate) async fn call_container(
 
 /// Converts an observed container to its report.
 pub(crate) fn container_observation(seen: &ObservedContainer) -> ContainerObservation {
-    ContainerObservation { id: seen.id, status: seen.status.into(), reason: seen.reason.clone(), engine_id: Some(seen.external_id.clone()) }
+    ContainerObservation {
+        id: seen.id,
+        status: seen.status.into(),
+        reason: seen.reason.clone(),
+        engine_id: Some(seen.external_id.clone()),
+        exit_code: seen.exit_code,
+        serving: seen.serving.clone(),
+    }
 }
 
 /// Makes one call for an operation on a workload.
 pub(crate) async fn call_workload(
-    engine: &Arc<dyn Engine>,
+    (shared, engine): (&Shared, &Arc<dyn Engine>),
     mark: &Mark,
     operation: &Operation,
     workload: &Workload,
@@ -84,7 +95,7 @@ pub(crate) async fn call_workload(
         }
         _ => {}
     }
-    Ok(match engine.apply(mark, &DesiredWorkload::read(workload)?).await? {
+    Ok(match engine.apply(mark, &DesiredWorkload::read(&encryption::decrypted(shared, workload).await?)?).await? {
         Progress::Done(seen) => {
             Effect { external_id: Some(seen.external_id.clone()), workload: Some(workload_observation(&seen)), ..Effect::default() }
         }
@@ -111,7 +122,7 @@ async fn collect(mut execution: Execution, mut caller: Option<mpsc::Sender<Outpu
     while let Some(piece) = execution.output.next().await {
         let data = piece?;
         if let Some(sender) = &caller
-            && sender.send_timeout(Output { data, ended: None }, PATIENCE).await.is_err()
+            && sender.send_timeout(Output { data, ..Output::default() }, PATIENCE).await.is_err()
         {
             caller = None;
         }

@@ -6,3 +6,5 @@ mod once;
 pub mod volumes;
 
 pub(crate) mod act;
+pub(crate) mod encryption;
+pub(crate) mod sessions;

@@ -25,7 +25,8 @@ pub(crate) struct ContainerHost<'a> {
 impl ContainerHost<'_> {
     /// Returns the container's spec for the engine, with its volumes attached to the chosen node.
     pub(super) async fn with_volumes(&self, mark: &Mark, container: &Container) -> Result<Progress<DesiredContainer>, Error> {
-        let desired = DesiredContainer::from(container);
+        let publish_address = self.shared.settings.publish_address.filter(|_| container.shares_host);
+        let desired = DesiredContainer { publish_address, ..container.into() };
         if !desired.spec.attaches() {
             return Ok(Progress::Done(desired));
         }

@@ -73,7 +73,7 @@ impl Work {
                     let id = ContainerId::new(rng.uuid());
                     let operation = OperationId::new(rng.uuid());
                     let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
-                    let create = ContainerCreate { id, cluster: bay, spec, operation, timeout_ms: 60_000 };
+                    let create = ContainerCreate { id, cluster: bay, spec, operation, timeout_ms: 60_000, ..Default::default() };
                     let act = |kind: Kind, operation| ContainerAct { id, kind: kind.into(), operation, timeout_ms: 60_000, command: None };
                     let (start, remove) = (OperationId::new(rng.uuid()), OperationId::new(rng.uuid()));
                     for (operation, command) in [

@@ -341,7 +341,8 @@ impl Fixture {
     pub(crate) async fn begin_container(&self, cluster: ClusterId) -> (ContainerId, OperationId) {
         let (id, operation) = (ContainerId::new(self.uuid()), OperationId::new(self.uuid()));
         let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
-        self.done(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 60_000 })).await;
+        self.done(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 60_000, ..Default::default() }))
+            .await;
         (id, operation)
     }
 

@@ -307,7 +307,8 @@ impl Group {
     async fn container(&self, cluster: ClusterId) -> (ContainerId, OperationId) {
         let (id, operation) = (ContainerId::new(self.rng.uuid()), OperationId::new(self.rng.uuid()));
         let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
-        self.write(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 60_000 })).await;
+        self.write(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 60_000, ..Default::default() }))
+            .await;
         (id, operation)
     }
 

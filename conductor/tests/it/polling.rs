@@ -86,7 +86,8 @@ async fn the_next_poll_of_an_idle_cluster_finds_a_change_on_either_side() {
     assert_eq!((rig.outside.count("remove"), rig.outside.containers().len()), (3, 1), "each poll tries to remove an orphan");
 
     polls(4).await;
-    let containers = vec![ContainerObservation { id, status: ContainerStatus::Running.into(), reason: None, engine_id: None }];
+    let containers =
+        vec![ContainerObservation { id, status: ContainerStatus::Running.into(), reason: None, engine_id: None, ..Default::default() }];
     rig.done(Command::Observe(Observe { observations: vec![Observation { cluster, epoch, containers, ..Observation::default() }] })).await;
     assert_eq!(status().await, ContainerStatus::Running);
     polls(1).await;

@@ -260,6 +260,7 @@ impl World {
         let seen = self.containers.entry(id).or_insert_with(|| {
             *made += 1;
             ObservedContainer {
+                serving: None,
                 id,
                 cluster: mark.cluster,
                 external_id: format!("outside-{made}"),

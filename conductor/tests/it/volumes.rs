@@ -60,7 +60,7 @@ async fn begin(rig: &Fixture, cluster: ClusterId) -> (ContainerId, OperationId) 
     let (id, operation) = (ContainerId::new(rig.uuid()), OperationId::new(rig.uuid()));
     let volumes = vec![Volume { mount_path: "/data".to_owned(), size: Some(1), ..Volume::default() }];
     let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), volumes, ..ContainerSpec::default() };
-    rig.done(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 600_000 })).await;
+    rig.done(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 600_000, ..Default::default() })).await;
     (id, operation)
 }
 

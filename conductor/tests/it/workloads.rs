@@ -25,7 +25,8 @@ async fn stored(rig: &Fixture, id: WorkloadId) -> Option<Workload> {
 
 async fn begin(rig: &Fixture, cluster: ClusterId) -> (WorkloadId, OperationId) {
     let (id, operation) = (WorkloadId::new(rig.uuid()), OperationId::new(rig.uuid()));
-    rig.done(Command::WorkloadCreate(WorkloadCreate { id, cluster, spec: spec(), operation, timeout_ms: 60_000 })).await;
+    rig.done(Command::WorkloadCreate(WorkloadCreate { id, cluster, spec: spec(), operation, timeout_ms: 60_000, ..Default::default() }))
+        .await;
     (id, operation)
 }
 
@@ -45,7 +46,8 @@ async fn update(rig: &Fixture, id: WorkloadId) -> Operation {
     let operation = OperationId::new(rig.uuid());
     let expected_revision = stored(rig, id).await.unwrap().revision;
     let spec = WorkloadSpec { manifest: "{\"metadata\": {\"name\": \"web\"}}".to_owned(), ..spec() };
-    rig.done(Command::WorkloadUpdate(WorkloadUpdate { id, expected_revision, spec, operation, timeout_ms: 60_000 })).await;
+    rig.done(Command::WorkloadUpdate(WorkloadUpdate { id, expected_revision, spec, operation, timeout_ms: 60_000, ..Default::default() }))
+        .await;
     rig.ended(operation).await
 }
 

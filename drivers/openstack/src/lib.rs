@@ -56,4 +56,4 @@ pub use removal::Removal;
 pub use session::{Session, Target};
 pub use throttle::{Rate, Throttle};
 pub use token::{Granted, Named, Owned, Token};
-pub use transport::{HttpResponse, HttpTransport, Limits, Transport, error_chain};
+pub use transport::{BodyStream, HttpResponse, HttpTransport, Limits, Transport, error_chain};

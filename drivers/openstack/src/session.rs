@@ -13,7 +13,7 @@ use crate::{
     credentials::{Credentials, Secret},
     error::Error,
     token::{Envelope, Granted, Token},
-    transport::{HttpResponse, MESSAGE_MAX, Transport},
+    transport::{BodyStream, HttpResponse, MESSAGE_MAX, Transport},
 };
 
 const TOKEN: HeaderName = HeaderName::from_static("x-auth-token");
@@ -262,6 +262,27 @@ impl Session {
         body: Option<&Value>,
         headers: &[(HeaderName, HeaderValue)],
     ) -> Result<HttpResponse, Error> {
+        Ok(self.exchange((target, method, path), body, headers, false).await?.0)
+    }
+
+    /// As [`ask`](Self::ask), with [`Transport::open`] if `is_streamed`. Only then may there be a stream.
+    ///
+    /// # Errors
+    /// As [`ask`](Self::ask).
+    pub async fn exchange(
+        &self,
+        (target, method, path): (Target, Method, &str),
+        body: Option<&Value>,
+        headers: &[(HeaderName, HeaderValue)],
+        is_streamed: bool,
+    ) -> Result<(HttpResponse, Option<BodyStream>), Error> {
+        let send = |request| async move {
+            if is_streamed {
+                self.transport.open(target.name, request).await.map(|(response, rest)| (response, Some(rest)))
+            } else {
+                self.transport.send(target.name, request).await.map(|response| (response, None))
+            }
+        };
         let body = body.map(|body| Bytes::from(body.to_string()));
         let request = |endpoint: &str, token: &Secret| {
             let url = format!("{endpoint}{}{path}", target.version_prefix(endpoint));
@@ -270,15 +291,15 @@ impl Session {
             self.request(&method, &url, body.clone(), &all)
         };
         if let (TokenSource::Static(token), Some(endpoint)) = (&self.source, &self.endpoint_override) {
-            return self.transport.send(target.name, request(endpoint, token)?).await;
+            return send(request(endpoint, token)?).await;
         }
         let mut again = true;
         loop {
             let granted = self.granted().await?;
             let request = request(self.endpoint(target, &granted)?, &granted.secret)?;
-            let response = self.transport.send(target.name, request).await?;
+            let (response, rest) = send(request).await?;
             if response.status != StatusCode::UNAUTHORIZED {
-                return Ok(response);
+                return Ok((response, rest));
             }
             self.invalidate(&granted).await;
             if !again {

@@ -1,12 +1,16 @@
 //! The HTTP transport.
 //!
-//! [`HttpTransport`] is the real one; tests and simulations supply their own. All layers above use `http` types with complete bodies.
+//! [`HttpTransport`] is the real one; tests and simulations supply their own. All layers above use `http` types with complete
+//! bodies, except for the few responses that last.
 
 use std::{fmt::Debug, time::Duration};
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
-use futures::StreamExt;
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
 use http::{HeaderMap, Request, StatusCode};
 use serde_json::Value;
 
@@ -47,6 +51,9 @@ impl HttpResponse {
     }
 }
 
+/// The part of a body that arrives after its [`HttpResponse`].
+pub type BodyStream = BoxStream<'static, Result<Bytes, Error>>;
+
 /// Sends HTTP requests.
 #[async_trait]
 pub trait Transport: Debug + Send + Sync + 'static {
@@ -55,6 +62,14 @@ pub trait Transport: Debug + Send + Sync + 'static {
     /// # Errors
     /// Fails only if there is no response; error statuses are returned as responses.
     async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, Error>;
+
+    /// Like [`Self::send`], but may return a successful response before its body, which then has no limits. The caller sets a timeout.
+    ///
+    /// # Errors
+    /// Fails only if there is no response.
+    async fn open(&self, service: &str, request: Request<Bytes>) -> Result<(HttpResponse, BodyStream), Error> {
+        Ok((self.send(service, request).await?, stream::empty().boxed()))
+    }
 }
 
 /// Limits of one request.
@@ -105,7 +120,6 @@ impl HttpTransport {
         let mut builder = reqwest::Client::builder()
             .tls_danger_accept_invalid_certs(tls.insecure)
             .connect_timeout(limits.connect)
-            .timeout(limits.whole)
             .redirect(reqwest::redirect::Policy::none())
             .no_proxy()
             .pool_idle_timeout(Duration::from_secs(30))
@@ -132,13 +146,14 @@ impl HttpTransport {
         }
         if error.is_timeout() { Error::TimedOut { service, limit: self.limits.whole } } else { Error::Lost { service, reason } }
     }
-}
 
-#[async_trait]
-impl Transport for HttpTransport {
-    async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, Error> {
-        let request = reqwest::Request::try_from(request).map_err(|error| Error::Settings(error_chain(&error.without_url())))?;
-        let response = self.client.execute(request).await.map_err(|error| self.classify(service, error))?;
+    async fn execute(&self, service: &str, request: Request<Bytes>, timeout: Option<Duration>) -> Result<reqwest::Response, Error> {
+        let mut request = reqwest::Request::try_from(request).map_err(|error| Error::Settings(error_chain(&error.without_url())))?;
+        *request.timeout_mut() = timeout;
+        self.client.execute(request).await.map_err(|error| self.classify(service, error))
+    }
+
+    async fn read(&self, service: &str, response: reqwest::Response) -> Result<HttpResponse, Error> {
         let (status, headers) = (response.status(), response.headers().clone());
         let mut body = BytesMut::new();
         let mut stream = response.bytes_stream();
@@ -150,6 +165,24 @@ impl Transport for HttpTransport {
             }
         }
         Ok(HttpResponse { status, headers, body: body.freeze() })
+    }
+}
+
+#[async_trait]
+impl Transport for HttpTransport {
+    async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, Error> {
+        self.read(service, self.execute(service, request, Some(self.limits.whole)).await?).await
+    }
+
+    async fn open(&self, service: &str, request: Request<Bytes>) -> Result<(HttpResponse, BodyStream), Error> {
+        let response = self.execute(service, request, None).await?;
+        if !response.status().is_success() {
+            return Ok((self.read(service, response).await?, stream::empty().boxed()));
+        }
+        let (head, service) =
+            (HttpResponse { status: response.status(), headers: response.headers().clone(), body: Bytes::new() }, service.to_owned());
+        let lost = move |error: reqwest::Error| Error::Lost { service: service.clone(), reason: error_chain(&error.without_url()) };
+        Ok((head, response.bytes_stream().map(move |part| part.map_err(&lost)).boxed()))
     }
 }
 

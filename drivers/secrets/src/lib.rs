@@ -16,13 +16,14 @@
 //!
 //! Reading key files and re-encrypting a cluster under a new data key are left to callers.
 //!
-//! Reading order: `secret`, `keyring`, `data_key`.
+//! Reading order: `secret`, `keyring`, `data_key`, `spec`.
 
 mod cipher;
 mod data_key;
 mod error;
 mod keyring;
 mod secret;
+pub mod spec;
 
 pub use data_key::DataKey;
 pub use error::Error;

@@ -9,7 +9,10 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use model::id::{ClusterId, ContainerId};
+use model::{
+    id::{ClusterId, ContainerId},
+    peer::session::SessionOpen,
+};
 
 use crate::{
     access::Access,
@@ -17,9 +20,9 @@ use crate::{
     docker::{
         changes::{self, Change},
         client::{CallError, Client, with_timeout},
-        containers, events, observe, output, volumes,
+        containers, events, observe, output, session, volumes,
     },
-    engine::{Connector, Engine, Execution, LogOptions, Watch},
+    engine::{Connector, Engine, Execution, LogOptions, Session, Watch},
     error::Error,
     limit,
     mark::Mark,
@@ -105,12 +108,8 @@ impl Engine for DockerEngine {
 
     async fn remove(&self, mark: &Mark, id: ContainerId) -> Result<(), Error> {
         let remove = async {
-            match containers::find_owned(&self.client, mark, id).await {
-                Ok(observed) => containers::remove(&self.client, &observed.external_id).await?,
-                // A previous attempt may have removed the container but not its volumes.
-                Err(Error::Gone(_)) => {}
-                Err(error) => return Err(error),
-            }
+            containers::remove_replicas(&self.client, mark.cluster, id).await?;
+            // Also without the container: a previous attempt may have removed only that.
             volumes::clear(&self.client, mark, id).await
         };
         with_timeout(limit::REMOVE, "remove the container", remove).await
@@ -118,7 +117,8 @@ impl Engine for DockerEngine {
 
     async fn logs(&self, id: ContainerId, options: &LogOptions) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
         let open = async {
-            let observed = containers::find(&self.client, id).await?.ok_or_else(|| containers::gone(id))?;
+            let replica = containers::find_replica(&self.client, id, options.replica).await?;
+            let observed = replica.ok_or_else(|| containers::gone(id, options.replica))?.observed;
             Ok(output::logs(&self.client.docker()?, &observed.external_id, options))
         };
         with_timeout(limit::OPEN, "open the logs", open).await
@@ -126,8 +126,16 @@ impl Engine for DockerEngine {
 
     async fn execute(&self, mark: &Mark, id: ContainerId, command: &str) -> Result<Execution, Error> {
         let open = async {
-            let observed = containers::find_owned(&self.client, mark, id).await?;
+            let observed = containers::find_owned(&self.client, mark.cluster, id, 0).await?.observed;
             output::execute(&self.client.docker()?, &observed.external_id, command).await
+        };
+        with_timeout(limit::OPEN, "start the command", open).await
+    }
+
+    async fn session(&self, cluster: ClusterId, request: &SessionOpen) -> Result<Session, Error> {
+        let open = async {
+            let replica = containers::find_owned(&self.client, cluster, request.key.container, request.replica).await?;
+            session::open(self.client.docker()?, &replica.observed.external_id, request).await
         };
         with_timeout(limit::OPEN, "start the command", open).await
     }

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// The actions that can change an observed container.
-const ACTIONS: [&str; 7] = ["create", "start", "die", "pause", "unpause", "rename", "destroy"];
+const ACTIONS: [&str; 8] = ["create", "start", "die", "pause", "unpause", "rename", "destroy", "health_status"];
 
 /// Returns a stream of hints, which connects when it is first polled.
 pub(crate) fn hints(client: &Arc<Client>) -> BoxStream<'static, Result<Hint, Error>> {

@@ -5,19 +5,22 @@
 //!
 //! Every request for a cluster carries its [`Caller`](crate::Caller) as headers, for a fencing proxy.
 //!
-//! Requests name no API version, so each engine uses its newest; the fields that we read exist since Docker 1.12. Registries that need
-//! authentication are not supported.
+//! Requests name no API version, so each engine uses its newest; the fields that we read exist since Docker 1.12.
+//!
+//! Each further replica is a container of its own, `jeroboam-<id>-<index>` (`replicas`).
 
 mod changes;
 mod client;
 pub(crate) mod containers;
 mod engine;
 pub(crate) mod events;
-mod images;
+pub(crate) mod images;
 pub(crate) mod name;
 pub(crate) mod networks;
 pub(crate) mod observe;
 pub(crate) mod output;
+pub(crate) mod replicas;
+pub(crate) mod session;
 pub(crate) mod spec;
 pub(crate) mod transport;
 pub(crate) mod volumes;

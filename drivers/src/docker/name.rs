@@ -7,6 +7,11 @@ pub(crate) fn container(id: ContainerId) -> String {
     format!("jeroboam-{id}")
 }
 
+/// Returns the name of a replica on a single engine. The first has the container's.
+pub(crate) fn replica(id: ContainerId, index: u32) -> String {
+    if index == 0 { container(id) } else { format!("jeroboam-{id}-{index}") }
+}
+
 /// Returns the name of a container's anonymous volume, by its index in the spec.
 pub(crate) fn own_volume(id: ContainerId, index: usize) -> String {
     format!("jeroboam-{id}-{index}")

@@ -27,14 +27,14 @@ pub(crate) fn container(reported: ContainerInspectResponse) -> Option<ObservedCo
     Some(observed)
 }
 
-/// Converts the list entry of a running or paused container. Other states need an inspection.
+/// Converts the list entry of a running or paused container. Other states need an inspection, and so does a container that serves.
 pub(crate) fn listed(reported: &ContainerSummary) -> Option<ObservedContainer> {
     let status = match reported.state? {
         SummaryStatus::RUNNING => ContainerStatus::Running,
         SummaryStatus::PAUSED => ContainerStatus::Paused,
         _ => return None,
     };
-    let mut observed = labelled(reported.labels.as_ref()?)?;
+    let mut observed = labelled(reported.labels.as_ref().filter(|labels| !labels.contains_key(mark::REPLICAS))?)?;
     observed.external_id = reported.id.clone()?;
     observed.image = reported.image.clone().unwrap_or_default();
     observed.status = status;
@@ -81,6 +81,7 @@ pub(crate) fn labelled(labels: &HashMap<String, String>) -> Option<ObservedConta
         exit_code: None,
         image: String::new(),
         address: None,
+        serving: None,
     })
 }
 
@@ -104,6 +105,7 @@ fn reason(state: &ContainerState) -> Option<String> {
     match (state.status, state.oom_killed, state.exit_code) {
         (Some(DockerStatus::EXITED), Some(true), _) => Some("killed: out of memory".to_owned()),
         (Some(DockerStatus::EXITED), _, Some(code)) if code != 0 => Some(format!("ended with exit status {code}")),
+        (Some(DockerStatus::RESTARTING), _, Some(code)) => Some(format!("restarting after exit status {code}")),
         (Some(DockerStatus::DEAD), ..) => Some("the engine failed to remove the container".to_owned()),
         (Some(DockerStatus::REMOVING), ..) => Some("the container is being removed".to_owned()),
         _ => None,
@@ -144,7 +146,7 @@ mod tests {
             (DockerStatus::CREATED, "no such program", 127, Error, Some("no such program")),
             (DockerStatus::RUNNING, "", 0, Running, None),
             (DockerStatus::PAUSED, "", 0, Paused, None),
-            (DockerStatus::RESTARTING, "", 1, Running, None),
+            (DockerStatus::RESTARTING, "", 1, Running, Some("restarting after exit status 1")),
             (DockerStatus::EXITED, "", 0, Stopped, None),
             (DockerStatus::EXITED, "", 3, Stopped, Some("ended with exit status 3")),
             (DockerStatus::REMOVING, "", 0, Unknown, Some("the container is being removed")),

@@ -1,6 +1,6 @@
 //! Container logs and exec output, demultiplexed and limited in size and time.
 
-use std::time::Duration;
+use std::{pin::Pin, time::Duration};
 
 use bollard::{
     container::LogOutput,
@@ -13,7 +13,7 @@ use futures::{
     FutureExt, Stream, StreamExt,
     stream::{self, BoxStream},
 };
-use tokio::time::Instant;
+use tokio::{io::AsyncWrite, time::Instant};
 
 use crate::{
     bounded_output::BoundedOutput,
@@ -58,19 +58,36 @@ fn bounded(options: &LogOptions, output: BoxStream<'static, Result<Bytes, Error>
     BoundedOutput { remaining: options.bytes_max, drain: 0, idle_timeout, deadline: None, truncated: false, inner: Some(output) }.stream()
 }
 
-/// Runs a command line in a container, given Docker's ID.
-pub(crate) async fn execute(docker: &bollard::Docker, external_id: &str, command: &str) -> Result<Execution, Error> {
+/// A command that Docker has started.
+pub(super) struct Started {
+    pub(super) id: String,
+    pub(super) output: BoxStream<'static, Result<LogOutput, Failure>>,
+    pub(super) input: Pin<Box<dyn AsyncWrite + Send>>,
+}
+
+/// Starts a command line with its output attached.
+pub(super) async fn start(
+    docker: &bollard::Docker,
+    external_id: &str,
+    command: &str,
+    options: CreateExecOptions<String>,
+) -> Result<Started, Error> {
     let words = spec::split_command(command)?;
     if words.is_empty() {
         return Err(Error::Refused("there is no command to execute".to_owned()));
     }
-    let options =
-        CreateExecOptions { cmd: Some(words), attach_stdout: Some(true), attach_stderr: Some(true), ..CreateExecOptions::default() };
-    let id = docker.create_exec(external_id, options).await.map_err(|failure| Error::from(CallError::from(failure)))?.id;
-    let started = docker.start_exec(&id, Some(StartExecOptions::default())).await;
-    let StartExecResults::Attached { output, input } = started.map_err(|failure| Error::from(CallError::from(failure)))? else {
-        return Err(Error::Broken("the Docker Engine ran the command without attaching its output".to_owned()));
-    };
+    let options = CreateExecOptions { cmd: Some(words), attach_stdout: Some(true), attach_stderr: Some(true), ..options };
+    let id = docker.create_exec(external_id, options).await.map_err(CallError::from)?.id;
+    // Without `tty`, Docker frames even a terminal's output. bollard would take some raw bytes for the header of a frame.
+    match docker.start_exec(&id, Some(StartExecOptions::default())).await.map_err(CallError::from)? {
+        StartExecResults::Attached { output, input } => Ok(Started { id, output, input }),
+        StartExecResults::Detached => Err(Error::Broken("the Docker Engine ran the command without attaching its output".to_owned())),
+    }
+}
+
+/// Runs a command line in a container, given Docker's ID.
+pub(crate) async fn execute(docker: &bollard::Docker, external_id: &str, command: &str) -> Result<Execution, Error> {
+    let Started { id, output, input } = start(docker, external_id, command, CreateExecOptions::default()).await?;
     // Keep the write half while the output is read: closing it early makes some engines close both.
     let output = raw(output).map(move |chunk| {
         let _kept = &input;
@@ -89,7 +106,7 @@ pub(crate) async fn execute(docker: &bollard::Docker, external_id: &str, command
 }
 
 /// Polls for the exit code, which Docker records shortly after it closes the output.
-async fn exit(docker: bollard::Docker, id: String) -> Result<Option<i64>, Error> {
+pub(super) async fn exit(docker: bollard::Docker, id: String) -> Result<Option<i64>, Error> {
     let end = Instant::now() + EXIT_WAIT;
     loop {
         let reported = tokio::time::timeout(limit::LOOK, docker.inspect_exec(&id)).await;

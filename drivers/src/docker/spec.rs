@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use bollard::models::{ContainerCreateBody, HostConfig};
+use bollard::models::{ContainerCreateBody, HealthConfig, HostConfig, PortBinding, PortMap, RestartPolicyNameEnum as Restart};
+use model::container::{HealthCheck, RestartPolicy};
 
 use crate::{
     desired::DesiredContainer,
@@ -14,22 +15,62 @@ use crate::{
     mark::{self, Mark},
 };
 
-/// Builds the body of a create request.
-pub(crate) fn body(mark: &Mark, desired: &DesiredContainer, network: Option<&str>) -> Result<ContainerCreateBody, Error> {
+/// Returns the labels of a new container or service.
+pub(crate) fn labels(mark: &Mark, desired: &DesiredContainer) -> HashMap<String, String> {
+    let own = [(mark::CONTAINER, desired.id.to_string()), (mark::NAME, desired.spec.name.clone())];
+    let replicas = desired.spec.serves().then(|| (mark::REPLICAS, desired.spec.replica_count().to_string()));
+    mark.labels().into_iter().chain(own).chain(replicas).map(|(key, value)| (key.to_owned(), value)).collect()
+}
+
+/// Converts a health check. Like every command line, it runs without a shell.
+pub(crate) fn health_check(check: &HealthCheck) -> Result<HealthConfig, Error> {
+    let nanoseconds = |seconds: u32| Some(i64::from(seconds) * 1_000_000_000);
+    Ok(HealthConfig {
+        test: Some([vec!["CMD".to_owned()], split_command(&check.command)?].concat()),
+        interval: nanoseconds(check.interval_s),
+        timeout: nanoseconds(check.timeout_s),
+        retries: Some(check.retries.into()),
+        start_period: nanoseconds(check.start_period_s),
+        start_interval: None,
+    })
+}
+
+fn port_bindings(desired: &DesiredContainer, replica: u32) -> PortMap {
+    let mut bindings = PortMap::new();
+    for port in &desired.spec.ports {
+        let host_ip = desired.publish_address.map(|address| address.to_string());
+        let binding = PortBinding { host_ip, host_port: Some((port.host_port + replica).to_string()) };
+        bindings.entry(format!("{}/{}", port.container_port, port.protocol())).or_default().get_or_insert_default().push(binding);
+    }
+    bindings
+}
+
+/// Builds the body of the create request for one replica.
+pub(crate) fn body(mark: &Mark, desired: &DesiredContainer, replica: u32, network: Option<&str>) -> Result<ContainerCreateBody, Error> {
     let spec = &desired.spec;
     let cmd = spec.command.as_deref().map(split_command).transpose()?.filter(|words| !words.is_empty());
     let memory = spec.memory.as_deref().map(bytes).transpose()?;
-    let mut labels: HashMap<String, String> = mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-    labels.insert(mark::CONTAINER.to_owned(), desired.id.to_string());
-    labels.insert(mark::NAME.to_owned(), spec.name.clone());
+    let mut labels = labels(mark, desired);
+    labels.extend((replica > 0).then(|| (mark::REPLICA.to_owned(), replica.to_string())));
+    let ports = Some(port_bindings(desired, replica)).filter(|ports| !ports.is_empty());
+    let restart = match spec.restart_policy() {
+        RestartPolicy::No => None,
+        RestartPolicy::OnFailure => Some(Restart::ON_FAILURE),
+        // Docker's `always` also starts a stopped container when the engine restarts.
+        RestartPolicy::Always => Some(Restart::UNLESS_STOPPED),
+    };
     Ok(ContainerCreateBody {
         hostname: Some(desired.id.to_string()),
         image: Some(image(&spec.image)?),
         cmd,
         env: Some(environment(&spec.environment)?),
         labels: Some(labels),
+        exposed_ports: ports.as_ref().map(|ports| ports.keys().cloned().collect()),
+        healthcheck: spec.health_check.as_ref().map(health_check).transpose()?,
         host_config: Some(HostConfig {
             memory,
+            port_bindings: ports,
+            restart_policy: restart.map(|name| bollard::models::RestartPolicy { name: Some(name), maximum_retry_count: None }),
             mounts: Some(volumes::mounts(mark, desired)),
             network_mode: network.map(str::to_owned),
             ..HostConfig::default()

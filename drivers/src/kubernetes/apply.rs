@@ -51,7 +51,8 @@ pub(crate) async fn apply(client: &Client, mark: &Mark, workload: &DesiredWorklo
 
 async fn create(client: &Client, mark: &Mark, workload: &DesiredWorkload) -> Result<Value, CallError> {
     let WorkloadName { kind, namespace, .. } = &workload.name;
-    let path = format!("{}?fieldManager={MANAGER}", object::collection(*kind, namespace));
+    // By default the server drops an unknown field, such as `Env`, with a warning that no user would see.
+    let path = format!("{}?fieldManager={MANAGER}&fieldValidation=Strict", object::collection(*kind, namespace));
     let created = client.object(Method::POST, &path, &Payload::Object(object::with_mark(mark, workload))).await;
     match created {
         Ok(created) => convert_to_apply(client, &object::path(&workload.name), created).await,

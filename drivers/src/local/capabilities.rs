@@ -33,6 +33,10 @@ impl Capabilities for LocalCapabilities {
         has_nodes(coe)
     }
 
+    fn shares_host(&self, coe: &str) -> bool {
+        !has_nodes(coe)
+    }
+
     fn max_group_size(&self, coe: &str) -> Option<u32> {
         has_nodes(coe).then_some(machines::MAX_GROUP_SIZE)
     }

@@ -147,6 +147,7 @@ impl App {
         let (status, reason) = self.status();
         let exit_code = reason.as_deref().filter(|_| status == ContainerStatus::Stopped).and_then(exit_code);
         Some(ObservedContainer {
+            serving: None,
             id: self.label(mark::CONTAINER)?,
             cluster: self.label(mark::CLUSTER)?,
             external_id: self.id.clone(),

@@ -3,10 +3,13 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bollard::models::TaskState;
+use bollard::models::{Task, TaskState};
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use model::id::{ClusterId, ContainerId};
+use model::{
+    id::{ClusterId, ContainerId},
+    peer::session::SessionOpen,
+};
 use tokio::time::Instant;
 
 use super::{
@@ -18,8 +21,8 @@ use super::{
 };
 use crate::{
     desired::{DesiredCluster, DesiredContainer},
-    docker::{Client, DockerConnector, events, output, with_timeout},
-    engine::{Connector, Drain, Engine, EngineNode, Execution, LogOptions, NodeDrain, NodeReport, Watch},
+    docker::{Client, DockerConnector, events, output, replicas, session, with_timeout},
+    engine::{Connector, Drain, Engine, EngineNode, Execution, LogOptions, NodeDrain, NodeReport, Session, Watch},
     error::Error,
     limit,
     mark::Mark,
@@ -50,10 +53,10 @@ impl SwarmEngine {
         Ok(observe::engine(reported, nodes))
     }
 
-    /// Returns the client for the node that runs a container, and the container's ID there.
-    async fn place(&self, observed: &ObservedService) -> Result<(Arc<Client>, String), Error> {
+    /// Returns the client for the node that runs a replica, and the container's ID there.
+    async fn place(&self, observed: &ObservedService, replica: u32) -> Result<(Arc<Client>, String), Error> {
         let stopped = || Error::State("the container is not running".to_owned());
-        let task = observed.task.as_ref().filter(|_| observed.current() == Some(TaskState::RUNNING)).ok_or_else(stopped)?;
+        let task = task_of(observed, replica)?.filter(|task| has_process(observed, task)).ok_or_else(stopped)?;
         let status = task.status.as_ref().and_then(|status| status.container_status.as_ref());
         let id = status.and_then(|status| status.container_id.clone()).ok_or_else(stopped)?;
         let node = task.node_id.as_deref().ok_or_else(stopped)?;
@@ -68,6 +71,16 @@ impl SwarmEngine {
             .ok_or_else(|| Error::Refused("the container runs on a node for which the swarm reports no usable IP address".to_owned()))?;
         Ok((self.clients.client(&address, self.manager.access())?, id))
     }
+}
+
+fn task_of(observed: &ObservedService, replica: u32) -> Result<Option<&Task>, Error> {
+    if replica < observed.count() { Ok(observed.replica(replica)) } else { Err(replicas::missing(replica)) }
+}
+
+/// A task stays in the state `starting` until its health check passes.
+fn has_process(observed: &ObservedService, task: &Task) -> bool {
+    let has_container = task.status.as_ref().and_then(|status| status.container_status.as_ref()?.container_id.as_ref()).is_some();
+    matches!(observed.state_of(task), Some(TaskState::STARTING | TaskState::RUNNING)) && has_container
 }
 
 #[async_trait]
@@ -107,7 +120,7 @@ impl Engine for SwarmEngine {
 
     async fn container(&self, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
         let look = async { Ok(services::inspect(&self.manager, id).await?.map(|(_, container)| container)) };
-        with_timeout(limit::LOOK, "inspect the service", look).await
+        with_timeout(limit::LOOK, "inspect the service", Box::pin(look)).await
     }
 
     async fn home(&self, container: &DesiredContainer) -> Result<Option<String>, Error> {
@@ -149,11 +162,12 @@ impl Engine for SwarmEngine {
         let open = async {
             let (observed, _) = services::inspect(&self.manager, id).await?.ok_or_else(|| services::gone(id))?;
             // A manager follows a task's logs forever, even after it has exited. The node's engine ends the stream.
-            if options.follow && observed.current() == Some(TaskState::RUNNING) {
-                let (client, container) = self.place(&observed).await?;
+            let task = task_of(&observed, options.replica)?;
+            if options.follow && task.is_some_and(|task| has_process(&observed, task)) {
+                let (client, container) = self.place(&observed, options.replica).await?;
                 return Ok(output::logs(&client.docker()?, &container, options));
             }
-            let task = observed.task.and_then(|task| task.id);
+            let task = task.and_then(|task| task.id.clone());
             let task = task.ok_or_else(|| Error::State("the container has no logs because it has never been started".to_owned()))?;
             Ok(output::task_logs(&self.manager.docker()?, &task, &LogOptions { follow: false, ..options.clone() }))
         };
@@ -162,9 +176,18 @@ impl Engine for SwarmEngine {
 
     async fn execute(&self, mark: &Mark, id: ContainerId, command: &str) -> Result<Execution, Error> {
         let open = async {
-            let (observed, _) = services::find_owned(&self.manager, mark, id).await?;
-            let (client, container) = self.place(&observed).await?;
+            let (observed, _) = services::find_owned(&self.manager, mark.cluster, id).await?;
+            let (client, container) = self.place(&observed, 0).await?;
             output::execute(&client.docker()?, &container, command).await
+        };
+        with_timeout(limit::OPEN, "start the command", Box::pin(open)).await
+    }
+
+    async fn session(&self, cluster: ClusterId, request: &SessionOpen) -> Result<Session, Error> {
+        let open = async {
+            let (observed, _) = services::find_owned(&self.manager, cluster, request.key.container).await?;
+            let (client, container) = self.place(&observed, request.replica).await?;
+            session::open(client.docker()?, &container, request).await
         };
         with_timeout(limit::OPEN, "start the command", Box::pin(open)).await
     }

@@ -3,12 +3,20 @@
 use std::collections::BTreeMap;
 
 use bollard::models::{
-    Node, NodeSpecAvailabilityEnum as Availability, NodeSpecRoleEnum as Role, NodeState, Service, SystemInfo, Task, TaskState as State,
+    EndpointPortConfigProtocolEnum as Protocol, Node, NodeSpecAvailabilityEnum as Availability, NodeSpecRoleEnum as Role, NodeState,
+    Service, SystemInfo, Task, TaskState as State,
 };
-use model::{cluster::Health, container::ContainerStatus};
+use model::{
+    cluster::Health,
+    container::{
+        ContainerStatus, Serving,
+        port::MAX_PORTS,
+        serving::{ContainerHealth, Endpoint},
+    },
+};
 
 use crate::{
-    docker::observe::labelled,
+    docker::{observe::labelled, replicas},
     mark::{self, Mark},
     observed::{ObservedContainer, ObservedEngine, ObservedNode},
 };
@@ -16,20 +24,65 @@ use crate::{
 /// The exit codes with which Docker reports that a program could not be started.
 const NEVER_RAN: [i64; 4] = [125, 126, 127, 128];
 
-/// One of our services with its newest task.
+/// One of our services with its tasks.
 #[derive(Clone, Debug)]
 pub(super) struct ObservedService {
     pub(super) service: Service,
+    /// The task of the first replica that does not run, or else of the first. `None` if that replica has none yet.
     pub(super) task: Option<Task>,
+    /// The task of each replica, in the order of their slots.
+    tasks: Vec<Task>,
+}
+
+/// Returns the task that shows a replica's state: its newest, or the one whose end the swarm is about to restart it for.
+fn telling(mut tasks: Vec<&Task>) -> Option<&Task> {
+    let created = |task: &Task| task.created_at.as_deref().and_then(|created| created.parse::<jiff::Timestamp>().ok());
+    tasks.sort_by_key(|task| (created(task), task.version.as_ref().and_then(|version| version.index)));
+    let newest = tasks.pop()?;
+    let has_ended = |task: &&Task| matches!(state(task), Some(State::COMPLETE | State::FAILED | State::REJECTED));
+    let is_waiting = state(newest).is_some_and(|state| state < State::STARTING);
+    Some(
+        tasks
+            .pop()
+            .filter(has_ended)
+            .filter(|ended| is_waiting && round(ended.spec.as_ref()) == round(newest.spec.as_ref()))
+            .unwrap_or(newest),
+    )
+}
+
+fn round(spec: Option<&bollard::models::TaskSpec>) -> u64 {
+    spec.and_then(|spec| spec.force_update).unwrap_or(0)
 }
 
 impl ObservedService {
-    /// Pairs a service with the newest of its tasks in `tasks`.
+    /// Pairs a service with its tasks in `tasks`.
     pub(super) fn of(service: Service, tasks: &[Task]) -> Self {
-        let own = tasks.iter().filter(|task| task.service_id == service.id);
-        let created = |task: &Task| task.created_at.as_deref().and_then(|created| created.parse::<jiff::Timestamp>().ok());
-        let task = own.max_by_key(|task| (created(task), task.version.as_ref().and_then(|version| version.index))).cloned();
-        Self { service, task }
+        let mut observed = Self { service, task: None, tasks: Vec::new() };
+        let (count, mut slots) = (usize::try_from(observed.count()).unwrap_or(1), BTreeMap::<_, Vec<&Task>>::new());
+        for task in tasks.iter().filter(|task| task.service_id == observed.service.id) {
+            slots.entry(task.slot.filter(|_| count > 1)).or_default().push(task);
+        }
+        let mut own = Vec::from_iter(slots.into_values().filter_map(telling));
+        // A slot from before a stop may be left beside the new ones.
+        own.sort_by_key(|task| (std::cmp::Reverse(round(task.spec.as_ref())), task.slot));
+        observed.tasks = own.into_iter().take(count).cloned().collect();
+        let behind = observed.tasks.iter().find(|task| observed.state_of(task) != Some(State::RUNNING));
+        observed.task = behind.or(observed.tasks.first().filter(|_| observed.tasks.len() == count)).cloned();
+        observed
+    }
+
+    /// Returns the number of replicas that it has when it is started.
+    pub(super) fn count(&self) -> u32 {
+        self.count_label().unwrap_or(1)
+    }
+
+    fn count_label(&self) -> Option<u32> {
+        replicas::count(self.service.spec.as_ref()?.labels.as_ref()?)
+    }
+
+    /// Returns the task of a replica.
+    pub(super) fn replica(&self, index: u32) -> Option<&Task> {
+        self.tasks.get(usize::try_from(index).ok()?)
     }
 
     fn label(&self, key: &str) -> Option<&str> {
@@ -57,17 +110,41 @@ impl ObservedService {
         mode.and_then(|mode| mode.replicated.as_ref()).and_then(|replicated| replicated.replicas).unwrap_or(0)
     }
 
-    /// Returns the newest task's state, unless the task predates the last forced update.
-    pub(super) fn current(&self) -> Option<State> {
-        let round = |desired: Option<&bollard::models::TaskSpec>| desired.and_then(|desired| desired.force_update).unwrap_or(0);
-        let task = self.task.as_ref()?;
+    /// Returns a task's state, unless it predates the last forced update.
+    pub(super) fn state_of(&self, task: &Task) -> Option<State> {
         let wanted = self.service.spec.as_ref().and_then(|desired| desired.task_template.as_ref());
         if round(task.spec.as_ref()) == round(wanted) { state(task) } else { None }
     }
 
-    /// Returns whether the newest task is running or starting.
+    /// Returns the state of [`Self::task`].
+    pub(super) fn current(&self) -> Option<State> {
+        self.state_of(self.task.as_ref()?)
+    }
+
+    /// Returns whether any task is running or starting.
     pub(super) fn alive(&self) -> bool {
-        self.task.as_ref().and_then(state).is_some_and(|state| state <= State::RUNNING)
+        self.tasks.iter().filter_map(state).any(|state| state <= State::RUNNING)
+    }
+
+    /// The swarm counts a task with a health check as running only once it is healthy, and ends one that is unhealthy.
+    fn serving(&self) -> Serving {
+        let spec = self.service.spec.as_ref();
+        let running = Vec::from_iter(self.tasks.iter().filter(|task| state(task) == Some(State::RUNNING)));
+        let ports = || spec.and_then(|spec| spec.endpoint_spec.as_ref()?.ports.as_ref()).into_iter().flatten().take(MAX_PORTS);
+        let endpoints = running.iter().flat_map(|task| {
+            ports().filter_map(|port| {
+                let (udp, node) = (port.protocol == Some(Protocol::UDP), task.node_id.clone()?);
+                Some(Endpoint { port: port.published_port?.try_into().ok()?, udp, host: String::new(), node })
+            })
+        });
+        let is_checked = spec.and_then(super::spec::health_check).is_some();
+        let health = match self.task.as_ref().and_then(state) {
+            Some(State::RUNNING) => Some(ContainerHealth::Healthy),
+            Some(State::STARTING) => Some(ContainerHealth::Starting),
+            _ => (!running.is_empty()).then_some(ContainerHealth::Unhealthy),
+        };
+        let health = health.filter(|_| is_checked).map(i32::from);
+        Serving { running: running.len().try_into().unwrap_or(u32::MAX), health, endpoints: endpoints.collect() }
     }
 
     /// Returns whether the service has volumes.
@@ -85,6 +162,13 @@ impl ObservedService {
         let container = desired.task_template.as_ref().and_then(|template| template.container_spec.as_ref());
         observed.image = container.and_then(|container| container.image.clone()).unwrap_or_default();
         (observed.status, observed.reason) = self.status();
+        observed.serving = self.count_label().map(|_| self.serving());
+        if let Some(running) =
+            observed.serving.as_ref().map(|serving| serving.running).filter(|running| (1..self.count()).contains(running))
+        {
+            let reason = replicas::shortfall(running, self.count(), observed.reason.as_deref());
+            (observed.status, observed.reason) = (ContainerStatus::Running, Some(reason));
+        }
         observed.exit_code = self.exit_code().filter(|_| observed.status == ContainerStatus::Stopped && self.replicas() > 0);
         Some(observed)
     }
@@ -95,7 +179,8 @@ impl ObservedService {
         status.container_status.as_ref().filter(|_| ended)?.exit_code
     }
 
-    fn status(&self) -> (ContainerStatus, Option<String>) {
+    /// Returns the status of [`Self::task`].
+    pub(super) fn status(&self) -> (ContainerStatus, Option<String>) {
         let running = self.task.as_ref().and_then(state) == Some(State::RUNNING);
         if self.replicas() == 0 {
             return (if running { ContainerStatus::Running } else { ContainerStatus::Stopped }, None);
@@ -103,6 +188,7 @@ impl ObservedService {
         let message = || self.task.as_ref()?.status.as_ref()?.err.clone().filter(|message| !message.is_empty());
         match self.current() {
             Some(State::RUNNING) => (ContainerStatus::Running, None),
+            Some(State::STARTING) if self.serving().health.is_some() => (ContainerStatus::Running, None),
             Some(State::COMPLETE) => (ContainerStatus::Stopped, Some("the process has exited".to_owned())),
             Some(State::FAILED) if self.exit_code().is_some_and(|code| !NEVER_RAN.contains(&code)) => {
                 let code = self.exit_code().unwrap_or_default();

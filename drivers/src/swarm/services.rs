@@ -1,4 +1,4 @@
-//! Containers as swarm services with zero or one replica.
+//! Containers as swarm services, which have no replicas while they are stopped.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use model::{
 };
 use tokio::time::Instant;
 
-use super::{observe::ObservedService, spec};
+use super::{observe::ObservedService, ports, spec};
 use crate::{
     desired::DesiredContainer,
-    docker::{CallError, Client, name},
+    docker::{CallError, Client, images, name},
     error::Error,
     limit,
     mark::Mark,
@@ -43,10 +43,6 @@ impl Change {
     pub(super) fn limit(self) -> Duration {
         if self == Self::Start { limit::CHANGE } else { limit::STOP }
     }
-
-    fn replicas(self) -> i64 {
-        i64::from(self != Self::Stop)
-    }
 }
 
 /// The next action for a service.
@@ -64,7 +60,7 @@ enum Next {
 
 /// Decides the next action. The service's labels show whether this mark has already requested the change, so it is requested once. A new
 /// owner that resumes the operation does not repeat a restart either.
-fn next(observed: &ObservedService, container: &ObservedContainer, mark: &Mark, change: Change) -> Next {
+fn next(observed: &ObservedService, mark: &Mark, change: Change) -> Next {
     if change == Change::Stop {
         return match (observed.replicas(), observed.alive()) {
             (0, false) => Next::Done,
@@ -74,13 +70,12 @@ fn next(observed: &ObservedService, container: &ObservedContainer, mark: &Mark, 
     }
     let asked = if change == Change::Reboot { observed.is_by(mark) } else { observed.is_of(mark) };
     let own = asked && observed.replicas() > 0;
+    let (status, reason) = observed.status();
     match observed.current() {
         Some(State::RUNNING) if own || (change == Change::Start && observed.replicas() > 0) => Next::Done,
         _ if !own => Next::Request,
         Some(State::COMPLETE) => Next::Done,
-        Some(State::FAILED | State::REJECTED) if container.status == ContainerStatus::Error => {
-            Next::Failed(container.reason.clone().unwrap_or_default())
-        }
+        Some(State::FAILED | State::REJECTED) if status == ContainerStatus::Error => Next::Failed(reason.unwrap_or_default()),
         Some(State::FAILED) => Next::Done,
         _ => Next::Wait,
     }
@@ -98,7 +93,10 @@ pub(super) async fn inspect(client: &Client, id: ContainerId) -> Result<Option<(
     let tasks = tasks(client, service.id.as_deref()).await?;
     let observed = ObservedService::of(service, &tasks);
     match observed.container().filter(|container| container.id == id) {
-        Some(container) => Ok(Some((observed, container))),
+        Some(mut container) => {
+            ports::locate(client, std::slice::from_mut(&mut container)).await?;
+            Ok(Some((observed, container)))
+        }
         None => Err(Error::Refused(format!("swarm service {name} already exists and was not created by Jeroboam"))),
     }
 }
@@ -137,6 +135,7 @@ pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<Obse
     let observed = services.into_iter().filter_map(|service| ObservedService::of(service, &tasks).container());
     let mut observed: Vec<ObservedContainer> = observed.filter(|observed| observed.cluster == cluster).collect();
     observed.sort_by_key(|observed| observed.id);
+    ports::locate(client, &mut observed).await?;
     Ok(observed)
 }
 
@@ -145,15 +144,19 @@ pub(super) fn gone(id: ContainerId) -> Error {
     Error::Gone(format!("the swarm has no service {}", name::container(id)))
 }
 
-/// Returns the container. Fails unless it exists and belongs to the mark's cluster.
-pub(super) async fn find_owned(client: &Client, mark: &Mark, id: ContainerId) -> Result<(ObservedService, ObservedContainer), Error> {
+/// Returns the container. Fails unless it exists and belongs to the cluster.
+pub(super) async fn find_owned(
+    client: &Client,
+    cluster: ClusterId,
+    id: ContainerId,
+) -> Result<(ObservedService, ObservedContainer), Error> {
     let (observed, container) = inspect(client, id).await?.ok_or_else(|| gone(id))?;
-    check_owner(mark, &container)?;
+    check_owner(cluster, &container)?;
     Ok((observed, container))
 }
 
-fn check_owner(mark: &Mark, container: &ObservedContainer) -> Result<(), Error> {
-    if container.cluster == mark.cluster {
+fn check_owner(cluster: ClusterId, container: &ObservedContainer) -> Result<(), Error> {
+    if container.cluster == cluster {
         return Ok(());
     }
     Err(Error::Refused(format!("the container {} belongs to the cluster {}", container.id, container.cluster)))
@@ -179,10 +182,16 @@ pub(super) async fn create(
     let definition = spec::service(mark, desired, machine)?;
     for _ in 0..MAX_ATTEMPTS {
         if let Some((_, container)) = inspect(client, desired.id).await? {
-            check_owner(mark, &container)?;
+            check_owner(mark.cluster, &container)?;
             return Ok(container);
         }
-        match client.docker()?.create_service(definition.clone(), None).await.map_err(CallError::from) {
+        ports::check_room(client, desired).await?;
+        // Nodes pull only at a start, and then keep trying.
+        if let Some(login) = &desired.spec.registry {
+            images::check_login(&client.docker()?, &crate::docker::spec::image(&desired.spec.image)?, login).await?;
+        }
+        let credentials = desired.spec.registry.as_ref().map(images::credentials);
+        match client.docker()?.create_service(definition.clone(), credentials).await.map_err(CallError::from) {
             Ok(_) => {}
             // The name is taken by a service that is not visible yet, or any more.
             Err(CallError::Response(409, _)) => tokio::time::sleep(POLL_INTERVAL).await,
@@ -200,9 +209,9 @@ pub(super) async fn create(
 pub(super) async fn change(client: &Client, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
     let end = Instant::now() + change.limit().saturating_sub(LAST_REQUEST_RESERVE);
     loop {
-        let (observed, container) = find_owned(client, mark, id).await?;
+        let (observed, container) = find_owned(client, mark.cluster, id).await?;
         check_epoch(&observed, &container, mark)?;
-        let next = next(&observed, &container, mark, change);
+        let next = next(&observed, mark, change);
         match next {
             Next::Done => return Ok(container),
             Next::Failed(reason) => return Err(Error::Refused(reason)),
@@ -225,7 +234,8 @@ async fn request(client: &Client, observed: &ObservedService, mark: &Mark, id: C
     };
     let number = i32::try_from(read).map_err(|_| Error::Broken(format!("the version {read} of a service is too high")))?;
     let options = UpdateServiceOptionsBuilder::new().version(number).build();
-    let wanted = spec::changed(desired.clone(), mark, change.replicas(), change != Change::Stop);
+    let replicas = if change == Change::Stop { 0 } else { observed.count().into() };
+    let wanted = spec::changed(desired.clone(), mark, replicas, change != Change::Stop);
     let docker = client.docker()?;
     match docker.update_service(external_id, wanted, options, None).await.map_err(CallError::from) {
         Ok(_) => Ok(()),
@@ -241,7 +251,7 @@ async fn request(client: &Client, observed: &ObservedService, mark: &Mark, id: C
 /// Removes the service and waits for its tasks to end. Returns whether volumes may be left. That includes a missing service, because a
 /// previous attempt may have stopped before removing them.
 pub(super) async fn remove(client: &Client, mark: &Mark, id: ContainerId, end: Instant) -> Result<bool, Error> {
-    let (observed, container) = match find_owned(client, mark, id).await {
+    let (observed, container) = match find_owned(client, mark.cluster, id).await {
         Ok(found) => found,
         Err(Error::Gone(_)) => return Ok(true),
         Err(error) => return Err(error),
@@ -306,10 +316,10 @@ mod tests {
             (Change::Reboot, observed(1, Some("running"), 7), Next::Done),
         ] {
             let container = observed.container().unwrap();
-            assert_eq!(next(&observed, &container, &mark, change), what, "{change:?} {observed:?}");
+            assert_eq!(next(&observed, &mark, change), what, "{change:?} {observed:?}");
             assert_eq!(check_epoch(&observed, &container, &mark).is_ok(), observed.epoch() <= 7);
         }
         let (other, running) = (Mark { operation: uuid::Uuid::from_u128(2).into(), ..mark }, observed(1, Some("running"), 7));
-        assert_eq!(next(&running, &running.container().unwrap(), &other, Change::Reboot), Next::Request, "one restart is not the next one");
+        assert_eq!(next(&running, &other, Change::Reboot), Next::Request, "one restart is not the next one");
     }
 }

@@ -357,6 +357,7 @@ async fn kept(cloud: &Cloud, desired: &DesiredCluster) {
     let at = |path: &str| Volume { mount_path: path.to_owned(), driver: Some(CINDER.to_owned()), ..Volume::default() };
     let (made, borrowed) = (Volume { size: Some(1), ..at("/made") }, Volume { id: Some(delegated.clone()), ..at("/lent") });
     let container = |number: u128, volumes: Vec<Volume>| DesiredContainer {
+        publish_address: None,
         id: Uuid::from_u128((u128::from(std::process::id()) << 64) + number).into(),
         spec: ContainerSpec { volumes, ..ContainerSpec::default() },
         project_id: project_id.clone(),

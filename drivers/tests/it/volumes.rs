@@ -127,7 +127,7 @@ impl Cloud {
 fn container(number: u128, volumes: Vec<Volume>) -> DesiredContainer {
     let volumes = volumes.into_iter().map(|volume| Volume { driver: Some(CINDER.to_owned()), ..volume }).collect();
     let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), volumes, ..ContainerSpec::default() };
-    DesiredContainer { id: Uuid::from_u128(number).into(), spec, project_id: PROJECT.to_owned(), machine: None }
+    DesiredContainer { id: Uuid::from_u128(number).into(), spec, project_id: PROJECT.to_owned(), ..DesiredContainer::default() }
 }
 
 fn sized(size: u32) -> Volume {

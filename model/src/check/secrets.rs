@@ -6,12 +6,14 @@ use super::indexes::serials;
 use crate::{
     cluster::Cluster,
     cluster_secrets::{ClusterSecrets, Purpose, apply::covers_purposes},
+    container::Container,
     id::ClusterId,
     keypair::{KeyPair, PER_CLUSTER},
     ledger::LedgerRow,
     meta::Meta,
     record,
     tables::{Fault, View},
+    workload::Workload,
 };
 
 pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {
@@ -39,6 +41,11 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
                 violations.push(format!("cluster {} does not have one CA for each purpose of its COE", stored.cluster));
             }
         }
+    }
+    let containers = record::all::<Container>(view)?.into_iter().map(|container| (container.cluster, container.spec.envelope));
+    let workloads = record::all::<Workload>(view)?.into_iter().map(|workload| (workload.cluster, workload.spec.envelope));
+    for (cluster, _) in containers.chain(workloads).filter(|(cluster, envelope)| envelope.is_some() && !all_secrets.contains_key(cluster)) {
+        violations.push(format!("a spec in cluster {cluster} cannot be decrypted: the cluster has no data key"));
     }
     for row in record::all::<LedgerRow>(view)?.iter().filter(|row| !clusters.contains_key(&row.cluster)) {
         violations.push(format!("deleted cluster {} still has the ledger row {}", row.cluster, row.name));

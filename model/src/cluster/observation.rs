@@ -144,6 +144,9 @@ fn observe_container(context: &mut Context<'_>, cluster: &Cluster, seen: &Contai
     if seen.engine_id.is_some() {
         container.engine_id.clone_from(&seen.engine_id);
     }
+    if context.is_open(Gate::ContainerDetails) {
+        (container.exit_code, container.serving) = (seen.exit_code, seen.serving.clone());
+    }
     if container == previous {
         return Ok(false);
     }

@@ -2,7 +2,7 @@
 //!
 //! The key and the secrets change in one entry, so they match in every state. Apply cannot decrypt. It verifies that the entry was built
 //! from the current secrets by their revision, which changes with every new CA, trust and trustor, and by the field names, which include
-//! the key pair IDs.
+//! the key pair IDs and the random names of envelopes.
 
 use super::{
     ClusterSecrets, Encrypted, PROVISIONER,
@@ -12,15 +12,18 @@ use super::{
 };
 use crate::{
     command::SecretsReseal,
+    container::{self, Container},
     context::{CommandResult, Context, done, refuse},
     event::EventDraft,
     id::ClusterId,
     keypair::{self, KeyPair},
+    lookup::Page,
     message::Message,
     operation::{self, Operation},
     outcome::Class,
     record,
     tables::{Fault, View},
+    workload::{self, Workload},
 };
 
 /// The records of one cluster that hold encrypted values.
@@ -30,6 +33,8 @@ pub struct Contents {
     pub cluster_secrets: ClusterSecrets,
     pairs: Vec<KeyPair>,
     delegating: Vec<Operation>,
+    containers: Vec<Container>,
+    workloads: Vec<Workload>,
 }
 
 impl Contents {
@@ -40,7 +45,11 @@ impl Contents {
         pairs.retain(|pair| pair.spec.private_key.is_some());
         let mut delegating = operation::query::open(view, cluster)?;
         delegating.retain(|operation| operation.trustor.as_ref().is_some_and(|trustor| !trustor.wiped()));
-        Ok(Some(Self { cluster_secrets, pairs, delegating }))
+        let (mut containers, mut workloads) =
+            (container::query::of_cluster(view, cluster, &Page::ALL)?, workload::query::all_of(view, cluster)?);
+        containers.retain(|container| container.spec.envelope.is_some());
+        workloads.retain(|workload| workload.spec.envelope.is_some());
+        Ok(Some(Self { cluster_secrets, pairs, delegating, containers, workloads }))
     }
 
     /// Returns each secret with its field name, in a stable order.
@@ -65,7 +74,10 @@ impl Contents {
         let trustors = trustors.flat_map(|trustor| [(TOKEN.to_owned(), &mut trustor.token), (PASSWORD.to_owned(), &mut trustor.password)]);
         let pairs = self.pairs.iter_mut().filter_map(|pair| Some((keypair::field(pair.id), pair.spec.private_key.as_mut()?)));
         let provisioner = provisioner.iter_mut().map(|secret| (PROVISIONER.to_owned(), secret));
-        authorities.chain(trusts).chain(trustors).chain(pairs).chain(provisioner)
+        let envelopes = self.containers.iter_mut().map(|container| &mut container.spec.envelope);
+        let envelopes = envelopes.chain(self.workloads.iter_mut().map(|workload| &mut workload.spec.envelope)).flatten();
+        let envelopes = envelopes.map(|envelope| (envelope.field.clone(), &mut envelope.key));
+        authorities.chain(trusts).chain(trustors).chain(pairs).chain(provisioner).chain(envelopes)
     }
 }
 
@@ -85,10 +97,12 @@ pub(crate) fn reencrypt(context: &mut Context<'_>, command: SecretsReseal) -> Co
     for ((_, encrypted), anew) in contents.secrets().zip(secrets) {
         *encrypted = anew.encrypted;
     }
-    let Contents { cluster_secrets, pairs, delegating } = contents;
+    let Contents { cluster_secrets, pairs, delegating, containers, workloads } = contents;
     record::put(context.tables, &ClusterSecrets { data_key, generation: cluster_secrets.generation + 1, ..cluster_secrets })?;
     pairs.iter().try_for_each(|pair| record::put(context.tables, pair))?;
     delegating.iter().try_for_each(|operation| record::put(context.tables, operation))?;
+    containers.iter().try_for_each(|container| record::put(context.tables, container))?;
+    workloads.iter().try_for_each(|workload| record::put(context.tables, workload))?;
     context.event(EventDraft::operators("secrets", cluster.to_string(), "resealed"));
     done(context.index)
 }

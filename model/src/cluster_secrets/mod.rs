@@ -21,6 +21,7 @@ use prost::Message;
 
 pub(crate) mod apply;
 pub(crate) mod contents;
+pub mod envelope;
 pub mod query;
 pub mod trust;
 pub mod warning;

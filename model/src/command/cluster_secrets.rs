@@ -1,9 +1,9 @@
-//! Commands for key rotation and CA expiry warnings.
+//! Commands for key rotation, the encryption of stored specs, and CA expiry warnings.
 
 use prost::Message;
 
 use crate::{
-    cluster_secrets::{DataKey, Encrypted},
+    cluster_secrets::{DataKey, Encrypted, envelope::Envelope},
     id::ClusterId,
 };
 
@@ -75,4 +75,21 @@ pub struct CaExpiryWarning {
     /// The threshold in days; 0 if a CA has expired.
     #[prost(uint32, tag = "3")]
     pub days: u32,
+}
+
+/// Encrypt the spec of a container or a workload that is stored in plain text.
+#[derive(Clone, PartialEq, Message)]
+pub struct SpecEncrypt {
+    /// The ID of the container or workload.
+    #[prost(bytes = "vec", tag = "1")]
+    pub object: Vec<u8>,
+    /// The revision at which the spec was read.
+    #[prost(uint64, tag = "2")]
+    pub expected_revision: u64,
+    /// The data key that the envelope was made with.
+    #[prost(message, required, tag = "3")]
+    pub data_key: DataKey,
+    /// The spec's confidential parts.
+    #[prost(message, required, tag = "4")]
+    pub envelope: Envelope,
 }

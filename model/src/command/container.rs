@@ -3,6 +3,7 @@
 use prost::Message;
 
 use crate::{
+    cluster_secrets::DataKey,
     container::ContainerSpec,
     id::{ClusterId, ContainerId, OperationId},
     operation::Kind,
@@ -26,6 +27,15 @@ pub struct ContainerCreate {
     /// The operation's timeout, in milliseconds of log time.
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
+    /// The data key that the spec's envelope was made with, if it has one.
+    #[prost(message, optional, tag = "240")]
+    pub data_key: Option<DataKey>,
+    /// See [`crate::container::Container::shares_host`].
+    #[prost(bool, tag = "241")]
+    pub shares_host: bool,
+    /// The TCP ports of the members on that host.
+    #[prost(uint32, repeated, tag = "242")]
+    pub reserved_ports: Vec<u32>,
 }
 
 /// Update a container's record only (classic PATCH has no effect on the engine).
@@ -40,6 +50,9 @@ pub struct ContainerUpdate {
     /// The complete new spec.
     #[prost(message, required, tag = "3")]
     pub spec: ContainerSpec,
+    /// The data key that the spec's envelope was made with, if it has one.
+    #[prost(message, optional, tag = "240")]
+    pub data_key: Option<DataKey>,
 }
 
 /// Start, stop, pause, unpause, reboot, delete or execute: accepted as an operation.
@@ -60,4 +73,12 @@ pub struct ContainerAct {
     /// The command line of an execute.
     #[prost(string, optional, tag = "5")]
     pub command: Option<String>,
+}
+
+/// Record an interactive command before it starts.
+#[derive(Clone, PartialEq, Message)]
+pub struct ContainerSession {
+    /// The container.
+    #[prost(message, required, tag = "1")]
+    pub id: ContainerId,
 }

@@ -33,8 +33,8 @@ pub use cluster::{
     ClusterAccess, ClusterChange, ClusterCreate, ClusterCredentials, ClusterDelete, ClusterHeal, ClusterReset, ClusterResize,
     ClusterRestore, ClusterRotate, ClusterUpdate, ClusterUpgrade, ClustersDelete, HealthReport,
 };
-pub use cluster_secrets::{CaExpiryWarning, Reencrypted, Rewrapped, SecretsReseal, SecretsRotate};
-pub use container::{ContainerAct, ContainerCreate, ContainerUpdate};
+pub use cluster_secrets::{CaExpiryWarning, Reencrypted, Rewrapped, SecretsReseal, SecretsRotate, SpecEncrypt};
+pub use container::{ContainerAct, ContainerCreate, ContainerSession, ContainerUpdate};
 pub use event::EventsKeep;
 pub use federation::{FederationChange, FederationSet};
 pub use keypair::{KeyPairCreate, KeyPairDelete};
@@ -73,7 +73,7 @@ pub struct Proposal {
     /// The command.
     #[prost(
         oneof = "Command",
-        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238"
+        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238, 240, 241"
     )]
     pub command: Option<Command>,
 }
@@ -334,4 +334,10 @@ pub enum Command {
     /// Count a fleet upgrade's results, and start its next wave.
     #[prost(message, tag = "238")]
     FleetAdvance(FleetAdvance),
+    /// Encrypt a stored spec.
+    #[prost(message, tag = "240")]
+    SpecEncrypt(SpecEncrypt),
+    /// Record an interactive command in a container.
+    #[prost(message, tag = "241")]
+    ContainerSession(ContainerSession),
 }

@@ -6,7 +6,7 @@ use prost::Message;
 
 use crate::{
     cluster::Observed,
-    container::ContainerStatus,
+    container::{ContainerStatus, Serving},
     id::{ClusterId, ContainerId, WorkloadId},
     node::Node,
     workload::WorkloadStatus,
@@ -64,6 +64,12 @@ pub struct ContainerObservation {
     /// The engine's ID.
     #[prost(string, optional, tag = "4")]
     pub engine_id: Option<String>,
+    /// The exit code, if the process has exited. This and the next field are ignored below cluster version 15.
+    #[prost(int64, optional, tag = "240")]
+    pub exit_code: Option<i64>,
+    /// The state of its replicas, health checks and ports.
+    #[prost(message, optional, tag = "241")]
+    pub serving: Option<Serving>,
 }
 
 /// The observed state of one workload.

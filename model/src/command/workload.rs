@@ -3,6 +3,7 @@
 use prost::Message;
 
 use crate::{
+    cluster_secrets::DataKey,
     id::{ClusterId, OperationId, WorkloadId},
     workload::WorkloadSpec,
 };
@@ -25,6 +26,9 @@ pub struct WorkloadCreate {
     /// The operation's timeout, in milliseconds of log time.
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
+    /// The data key that the spec's envelope was made with, if it has one.
+    #[prost(message, optional, tag = "240")]
+    pub data_key: Option<DataKey>,
 }
 
 /// Replace a workload's manifest.
@@ -45,6 +49,9 @@ pub struct WorkloadUpdate {
     /// The operation's timeout, in milliseconds of log time.
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
+    /// The data key that the spec's envelope was made with, if it has one.
+    #[prost(message, optional, tag = "240")]
+    pub data_key: Option<DataKey>,
 }
 
 /// Delete a workload.

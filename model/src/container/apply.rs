@@ -3,10 +3,11 @@
 use crate::{
     Change,
     cluster::{self, Cluster, Status},
-    command::{ContainerAct, ContainerCreate, ContainerUpdate},
-    container::{Container, ContainerSpec, ContainerStatus, Volume, Wanted, query, volume},
+    cluster_secrets::envelope,
+    command::{ContainerAct, ContainerCreate, ContainerSession, ContainerUpdate},
+    container::{Container, ContainerSpec, ContainerStatus, Volume, Wanted, port, query, volume},
     context::{Abort, CommandResult, Context, done_to, refuse, require_revision},
-    event::EventDraft,
+    event::{EventDraft, Verdict},
     id::{ClusterId, ContainerId, OperationId},
     lookup::Page,
     message::Message,
@@ -22,6 +23,7 @@ use crate::{
 pub(crate) fn create(context: &mut Context<'_>, command: &ContainerCreate) -> CommandResult {
     let (cluster, spec) = validate_create(context, command)?;
     counter::charge_actor(context, Resource::Container)?;
+    envelope::keep_key(context, cluster.id, command.data_key.as_ref())?;
     let container = Container {
         id: command.id,
         serial: context.serial(|meta| &mut meta.containers),
@@ -35,7 +37,8 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ContainerCreate) -> Co
         status_reason: None,
         engine_id: None,
         created_ms: context.wall_ms,
-        updated_ms: None,
+        shares_host: command.shares_host,
+        ..Container::default()
     };
     record::replace(context.tables, None, &container);
     context.changes.push(Change::Container(container.id, cluster.id));
@@ -45,7 +48,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &ContainerCreate) -> Co
     Ok(done(&container, Some(command.operation)))
 }
 
-/// Validates the request, and returns the cluster and the spec with its volume drivers set.
+/// Validates the request, and returns the cluster and the spec with its volume drivers and host ports set.
 fn validate_create(context: &Context<'_>, command: &ContainerCreate) -> Result<(Cluster, ContainerSpec), Abort> {
     if record::exists::<Container>(context.tables, command.id.bytes())? {
         return refuse(Class::Conflict, "container-exists", Message::Exists { noun: "container", id: command.id.uuid() });
@@ -60,7 +63,13 @@ fn validate_create(context: &Context<'_>, command: &ContainerCreate) -> Result<(
     if is_deleting(&cluster) {
         return refuse(Class::Invalid, "cluster-deleting", format!("cluster {} is being deleted", cluster.id));
     }
-    let spec = ContainerSpec { volumes: resolve_volumes(context, &cluster, &command.spec.volumes)?, ..command.spec.clone() };
+    if cluster.coe == "mesos" && (command.spec.serves() || command.spec.registry.is_some()) {
+        let message = "ports, restart_policy, health_check, replicas and registry need the COE swarm or swarm-mode; on Mesos, create an rc";
+        return refuse(Class::Invalid, "coe-unfit", message);
+    }
+    let (volumes, ports) = (resolve_volumes(context, &cluster, &command.spec.volumes)?, port::assign(context, &cluster, command)?);
+    let spec = ContainerSpec { volumes, ports, ..command.spec.clone() };
+    envelope::validate_key(context, cluster.id, command.data_key.as_ref())?;
     weight::ensure_fits(context, cluster.id, spec.weight(), 0)?;
     operation::ensure_unused_id(context, command.operation)?;
     operation::ensure_capacity(context, &cluster)?;
@@ -132,12 +141,27 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ContainerUpdate) -> Co
     if previous.spec.volumes != command.spec.volumes {
         return refuse(Class::Invalid, "volumes-fixed", Message::VolumesImmutable);
     }
+    if previous.spec.ports != command.spec.ports {
+        return refuse(Class::Invalid, "ports-fixed", "a container's ports cannot be changed");
+    }
     weight::ensure_fits(context, previous.cluster, command.spec.weight(), previous.spec.weight())?;
+    envelope::validate_key(context, previous.cluster, command.data_key.as_ref())?;
+    envelope::keep_key(context, previous.cluster, command.data_key.as_ref())?;
     let container =
         Container { revision: context.index, spec: command.spec.clone(), updated_ms: Some(context.wall_ms), ..previous.clone() };
     record::replace(context.tables, Some(&previous), &container);
     context.changes.push(Change::Container(container.id, container.cluster));
     context.event(EventDraft::container(&container, "updated"));
+    done_to(container.id.bytes(), container.revision)
+}
+
+/// Writes the event of an interactive command. The command line is left out, because events are kept in plain text.
+pub(crate) fn session(context: &mut Context<'_>, command: &ContainerSession) -> CommandResult {
+    let container = visible(context, command.id)?;
+    if container.wanted() == Wanted::Deleted {
+        return refuse_deleting(&container);
+    }
+    context.event(EventDraft::container(&container, "session").verdict(Verdict::Success));
     done_to(container.id.bytes(), container.revision)
 }
 

@@ -9,12 +9,17 @@ use prost::Message;
 
 pub(crate) mod apply;
 pub(crate) mod completion;
+pub mod port;
 pub mod query;
+pub mod serving;
 pub mod volume;
 
+pub use port::Port;
+pub use serving::{HealthCheck, RegistryLogin, RestartPolicy, Serving};
 pub use volume::Volume;
 
 use crate::{
+    cluster_secrets::envelope::Envelope,
     id::{ClusterId, ContainerId},
     record::{Index, Record, id_serial_key, text_serial_key, texts_serial_key},
     tables::table,
@@ -63,6 +68,15 @@ pub struct Container {
     /// Time of the last update, if any, in Unix milliseconds.
     #[prost(uint64, optional, tag = "13")]
     pub updated_ms: Option<u64>,
+    /// Whether it runs on a member's host, beside the containers of other clusters. Set only if it publishes ports.
+    #[prost(bool, tag = "240")]
+    pub shares_host: bool,
+    /// The exit code, if the process was observed to have exited.
+    #[prost(int64, optional, tag = "241")]
+    pub exit_code: Option<i64>,
+    /// The last observed state, if it [serves](ContainerSpec::serves).
+    #[prost(message, optional, tag = "242")]
+    pub serving: Option<Serving>,
 }
 
 /// The fields of a container that the user sets.
@@ -80,18 +94,51 @@ pub struct ContainerSpec {
     /// Memory limit, `<number>[b|k|m|g]`.
     #[prost(string, optional, tag = "4")]
     pub memory: Option<String>,
-    /// Environment.
+    /// The environment; empty while it is in the envelope.
     #[prost(btree_map = "string, string", tag = "5")]
     pub environment: BTreeMap<String, String>,
     /// The volumes, which are fixed at creation.
     #[prost(message, repeated, tag = "130")]
     pub volumes: Vec<Volume>,
+    /// The published ports.
+    #[prost(message, repeated, tag = "240")]
+    pub ports: Vec<Port>,
+    /// The restart policy.
+    #[prost(enumeration = "RestartPolicy", tag = "241")]
+    pub restart_policy: i32,
+    /// The health check, if any.
+    #[prost(message, optional, tag = "242")]
+    pub health_check: Option<HealthCheck>,
+    /// The number of replicas, if it is not 1.
+    #[prost(uint32, optional, tag = "243")]
+    pub replicas: Option<u32>,
+    /// The login for pulling the image.
+    #[prost(message, optional, tag = "244")]
+    pub registry: Option<RegistryLogin>,
+    /// The environment and the registry's password, encrypted.
+    #[prost(message, optional, tag = "245")]
+    pub envelope: Option<Envelope>,
 }
 
 impl ContainerSpec {
     /// Returns the container's weight, in bytes.
     pub(crate) fn weight(&self) -> u64 {
         weight::of(self.encoded_len())
+    }
+
+    /// Returns the number of replicas.
+    pub fn replica_count(&self) -> u32 {
+        self.replicas.unwrap_or(1)
+    }
+
+    /// Returns whether it has ports, a restart policy, a health check or several replicas.
+    pub fn serves(&self) -> bool {
+        !self.ports.is_empty() || self.restart_policy() != RestartPolicy::No || self.health_check.is_some() || self.replicas.is_some()
+    }
+
+    /// Returns whether it has a field of cluster version 15.
+    pub(crate) fn is_extended(&self) -> bool {
+        self.serves() || self.registry.is_some() || self.envelope.is_some()
     }
 
     /// Returns whether any volume must be attached to the container's node.
@@ -151,13 +198,15 @@ impl Record for Container {
         self.id.bytes().to_vec()
     }
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
-        vec![
+        let mut rows = vec![
             (Index::ContainerByProject, text_serial_key(&self.project_id, self.serial)),
             (Index::ContainerByCluster, id_serial_key(self.cluster.bytes(), self.serial)),
             (Index::ContainerBySerial, self.serial.to_be_bytes().to_vec()),
             (Index::ContainerByProjectName, texts_serial_key(&self.project_id, &self.spec.name, self.serial)),
             (Index::ContainerByName, text_serial_key(&self.spec.name, self.serial)),
-        ]
+        ];
+        rows.extend(port::index_keys(self).map(|key| (Index::ContainerByPort, key)));
+        rows
     }
     /// Returns the weight, so that a cluster's total needs no record reads.
     fn covered(&self) -> Vec<u8> {

@@ -5,6 +5,7 @@
 use crate::{
     Change,
     cluster::{self, Cluster, Status},
+    cluster_secrets::envelope,
     command::{WorkloadCreate, WorkloadDelete, WorkloadExecute, WorkloadUpdate},
     context::{Abort, CommandResult, Context, check_revision, refuse, require_revision},
     event::{EventDraft, Verdict},
@@ -23,6 +24,7 @@ use crate::{
 pub(crate) fn create(context: &mut Context<'_>, command: &WorkloadCreate) -> CommandResult {
     let cluster = validate_create(context, command)?;
     counter::charge_actor(context, command.spec.kind().into())?;
+    envelope::keep_key(context, cluster.id, command.data_key.as_ref())?;
     let workload = Workload {
         id: command.id,
         serial: context.serial(|meta| &mut meta.workloads),
@@ -71,6 +73,7 @@ fn validate_create(context: &Context<'_>, command: &WorkloadCreate) -> Result<Cl
     weight::ensure_fits(context, cluster.id, command.spec.weight(), 0)?;
     operation::ensure_unused_id(context, command.operation)?;
     operation::ensure_capacity(context, &cluster)?;
+    envelope::validate_key(context, cluster.id, command.data_key.as_ref())?;
     Ok(cluster)
 }
 
@@ -137,6 +140,8 @@ pub(crate) fn update(context: &mut Context<'_>, command: &WorkloadUpdate) -> Com
     weight::ensure_fits(context, cluster.id, command.spec.weight(), previous.spec.weight())?;
     operation::ensure_unused_id(context, command.operation)?;
     operation::ensure_capacity(context, &cluster)?;
+    envelope::validate_key(context, cluster.id, command.data_key.as_ref())?;
+    envelope::keep_key(context, cluster.id, command.data_key.as_ref())?;
     let workload = Workload { revision: context.index, spec: command.spec.clone(), updated_ms: Some(context.wall_ms), ..previous.clone() };
     record::replace(context.tables, Some(&previous), &workload);
     context.changes.push(Change::Workload(workload.id, workload.cluster));

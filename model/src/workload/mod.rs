@@ -1,6 +1,6 @@
 //! Workloads: the pods, services and replication controllers of a cluster with a declarative engine.
 //!
-//! Kind, namespace and name identify a workload in its cluster. The manifest is stored as given, with the fields that lists show, so that
+//! Kind, namespace and name identify a workload in its cluster. The manifest is stored whole, with the fields that lists show, so that
 //! they need not parse it. The desired state is the manifest or deletion; the rest is the owner's last observation. The record is deleted
 //! only after the workload is observed to be gone from the engine.
 
@@ -14,6 +14,7 @@ pub(crate) mod observation;
 pub mod query;
 
 use crate::{
+    cluster_secrets::envelope::Envelope,
     id::{ClusterId, WorkloadId},
     record::{Index, Record, text_key, text_serial_key},
     tables::table,
@@ -91,7 +92,7 @@ pub struct WorkloadSpec {
     /// The name within the namespace.
     #[prost(string, tag = "3")]
     pub name: String,
-    /// The manifest as it was given, JSON or YAML.
+    /// The manifest as it was given, JSON or YAML; empty while it is in the envelope.
     #[prost(string, tag = "4")]
     pub manifest: String,
     /// The URL that the manifest was fetched from, if any.
@@ -112,12 +113,15 @@ pub struct WorkloadSpec {
     /// The desired number of pods.
     #[prost(uint32, optional, tag = "10")]
     pub replicas: Option<u32>,
+    /// The manifest, encrypted.
+    #[prost(message, optional, tag = "240")]
+    pub envelope: Option<Envelope>,
 }
 
 impl WorkloadSpec {
     /// Returns the workload's weight, in bytes.
     pub(crate) fn weight(&self) -> u64 {
-        weight::of(self.manifest.len())
+        weight::of(self.manifest.len() + self.envelope.as_ref().map_or(0, |envelope| envelope.contents.bytes.len()))
     }
 }
 

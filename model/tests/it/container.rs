@@ -65,7 +65,8 @@ fn deletion_supersedes_the_queue_and_is_deduplicated() {
     assert_eq!(again, done);
     let refusal = world.act(container, Kind::ContainerStart, 33).unwrap_err();
     assert_eq!(refusal.class(), Class::Conflict);
-    let update = ContainerUpdate { id: container, expected_revision: stored(&world).revision, spec: stored(&world).spec };
+    let update =
+        ContainerUpdate { id: container, expected_revision: stored(&world).revision, spec: stored(&world).spec, ..Default::default() };
     assert_eq!(world.refused(Command::ContainerUpdate(update)).class(), Class::Conflict);
     world.end(id(31), epoch, State::Succeeded).unwrap();
     assert_eq!(query::by_id(&world.tables, container).unwrap(), None);
@@ -144,7 +145,7 @@ fn an_update_changes_the_record_only() {
     let container = world.container(cluster, 20);
     let present = stored(&world);
     let spec = ContainerSpec { name: "other".to_owned(), ..present.spec.clone() };
-    let update = ContainerUpdate { id: container, expected_revision: present.revision, spec };
+    let update = ContainerUpdate { id: container, expected_revision: present.revision, spec, ..Default::default() };
     world.done(Command::ContainerUpdate(update.clone()));
     assert_eq!(stored(&world).spec.name, "other");
     assert_eq!(world.refused(Command::ContainerUpdate(update)).class(), Class::Precondition);
@@ -154,7 +155,14 @@ fn an_update_changes_the_record_only() {
 /// A container with these volumes.
 fn having(number: u128, cluster: u128, volumes: Vec<Volume>) -> Command {
     let spec = ContainerSpec { name: "k".to_owned(), image: "i".to_owned(), volumes, ..ContainerSpec::default() };
-    let create = ContainerCreate { id: id(number), cluster: id(cluster), spec, operation: id(1_000_000 + number), timeout_ms: 60_000 };
+    let create = ContainerCreate {
+        id: id(number),
+        cluster: id(cluster),
+        spec,
+        operation: id(1_000_000 + number),
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     Command::ContainerCreate(create)
 }
 
@@ -171,7 +179,8 @@ fn volumes_are_validated_and_resolved_at_create() {
     world.done(keeping(20, 10, "/data"));
     let present = stored(&world);
     assert_eq!(present.spec.volumes.len(), 1);
-    let update = |spec| Command::ContainerUpdate(ContainerUpdate { id: id(20), expected_revision: present.revision, spec });
+    let update =
+        |spec| Command::ContainerUpdate(ContainerUpdate { id: id(20), expected_revision: present.revision, spec, ..Default::default() });
     assert_eq!(world.refused(update(ContainerSpec { volumes: Vec::new(), ..present.spec.clone() })).code, "volumes-fixed");
     world.done(update(ContainerSpec { name: "other".to_owned(), ..present.spec.clone() }));
     assert_eq!(stored(&world).spec.volumes, present.spec.volumes);
@@ -190,13 +199,20 @@ fn a_cluster_has_no_more_containers_than_one_entry_can_delete() {
     };
     let create = |number: u128| {
         let (id, operation) = (id(number), id(1_000_000 + number));
-        Command::ContainerCreate(ContainerCreate { id, cluster, spec: spec("k", nearly_half), operation, timeout_ms: 60_000 })
+        Command::ContainerCreate(ContainerCreate {
+            id,
+            cluster,
+            spec: spec("k", nearly_half),
+            operation,
+            timeout_ms: 60_000,
+            ..Default::default()
+        })
     };
     world.done(create(20));
     world.done(create(21));
     assert_eq!(world.refused(create(22)).code, "cluster-full");
     let expected_revision = stored(&world).revision;
-    let update = |spec| Command::ContainerUpdate(ContainerUpdate { id: id(20), expected_revision, spec });
+    let update = |spec| Command::ContainerUpdate(ContainerUpdate { id: id(20), expected_revision, spec, ..Default::default() });
     assert_eq!(world.refused(update(spec("k", 2 * nearly_half))).code, "cluster-full");
     world.done(update(spec("other", nearly_half)));
 }

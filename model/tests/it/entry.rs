@@ -34,13 +34,13 @@ fn text_invalid_in_a_key_is_refused() {
     let mut create = cluster_spec(11, id(1));
     create.spec.name.clone_from(&name);
     let spec = ContainerSpec { name: name.clone(), image: fine.clone(), ..ContainerSpec::default() };
-    let container = ContainerCreate { id: id(20), cluster, spec, operation: id(30), timeout_ms: 0 };
+    let container = ContainerCreate { id: id(20), cluster, spec, operation: id(30), timeout_ms: 0, ..Default::default() };
     let spec = KeyPairSpec { name: Some(name.clone()), ..KeyPairSpec::default() };
     let pair = KeyPairCreate { id: id(20), cluster, spec, secrets: None };
     let federation = Federation { id: id(20), name: name.clone(), host: cluster, ..Federation::default() };
     let workload = |namespace: &str, name: &str| {
         let spec = WorkloadSpec { namespace: namespace.to_owned(), name: name.to_owned(), ..WorkloadSpec::default() };
-        Command::WorkloadCreate(WorkloadCreate { id: id(20), cluster, spec, operation: id(30), timeout_ms: 0 })
+        Command::WorkloadCreate(WorkloadCreate { id: id(20), cluster, spec, operation: id(30), timeout_ms: 0, ..Default::default() })
     };
     let template = |name: String| Command::TemplateCreate(TemplateCreate { id: id(2), spec: TemplateSpec { name, ..Default::default() } });
     for command in [

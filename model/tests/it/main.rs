@@ -24,6 +24,7 @@ mod node;
 mod nodegroup;
 mod operation;
 mod ownership;
+mod ports;
 mod quota;
 mod random;
 mod recovery;

@@ -111,7 +111,13 @@ fn report_carries_observations() {
     let (cluster, epoch) = world.ready();
     world.container(cluster, 20);
     world.done(begin(id(1_000_020), epoch));
-    let seen = ContainerObservation { id: id(20), status: ContainerStatus::Paused.into(), reason: None, engine_id: Some("e".to_owned()) };
+    let seen = ContainerObservation {
+        id: id(20),
+        status: ContainerStatus::Paused.into(),
+        reason: None,
+        engine_id: Some("e".to_owned()),
+        ..Default::default()
+    };
     let seen = Observation { cluster, epoch, containers: vec![seen], ..Observation::default() };
     let end = StepEnd { seen: Some(seen), ends: Some(State::Succeeded.into()), ..step_end(id(1_000_020), epoch) };
     world.done(Command::StepEnd(end));

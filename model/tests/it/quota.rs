@@ -106,7 +106,7 @@ fn create(resource: Resource, number: u128) -> Command {
     let (cluster, name, operation) = (id(10), format!("n{number}"), id(1_000_000 + number));
     let workload = |kind: WorkloadKind| {
         let spec = WorkloadSpec { kind: kind.into(), namespace: "default".to_owned(), name: name.clone(), ..WorkloadSpec::default() };
-        Command::WorkloadCreate(WorkloadCreate { id: id(number), cluster, spec, operation, timeout_ms: 60_000 })
+        Command::WorkloadCreate(WorkloadCreate { id: id(number), cluster, spec, operation, timeout_ms: 60_000, ..Default::default() })
     };
     match resource {
         Resource::Cluster => Command::ClusterCreate(cluster_spec(number, id(1))),

@@ -221,8 +221,13 @@ fn forced() -> (World, u64) {
 fn force(world: &mut World, epoch: u64) {
     let cluster = id(10);
     world.container(cluster, 20);
-    let seen =
-        ContainerObservation { id: id(20), status: ContainerStatus::Stopped.into(), reason: None, engine_id: Some("e20".to_owned()) };
+    let seen = ContainerObservation {
+        id: id(20),
+        status: ContainerStatus::Stopped.into(),
+        reason: None,
+        engine_id: Some("e20".to_owned()),
+        ..Default::default()
+    };
     let observed = Observed { backend_id: Some("net-1".to_owned()), api_address: Some("tcp://h".to_owned()), ..Observed::default() };
     let seen = Observation { cluster, epoch, observed: Some(observed), containers: vec![seen], ..Observation::default() };
     world.done(Command::Observe(Observe { observations: vec![seen] }));

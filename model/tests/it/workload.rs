@@ -2,6 +2,7 @@
 
 use model::{
     Class, Command, Ident, MemoryTables, Page, Scope,
+    cluster_secrets::envelope::Envelope,
     command::*,
     id::{ClusterId, OperationId},
     operation::{self, Kind, State},
@@ -10,7 +11,7 @@ use model::{
     workload::{MANIFEST_MAX, Workload, WorkloadKind, WorkloadSpec, WorkloadStatus, query},
 };
 
-use crate::world::{PROJECT, World, actor, id, proposal};
+use crate::world::{PROJECT, World, actor, id, only_key, proposal};
 
 /// A world with a complete cluster of kubernetes, and its owner's epoch.
 fn begun() -> (World, ClusterId, u64) {
@@ -30,7 +31,14 @@ fn spec(kind: WorkloadKind, name: &str) -> WorkloadSpec {
 
 /// A workload with the operation 1,000,000 + its number.
 fn create(cluster: ClusterId, number: u128, spec: WorkloadSpec) -> Command {
-    Command::WorkloadCreate(WorkloadCreate { id: id(number), cluster, spec, operation: id(1_000_000 + number), timeout_ms: 60_000 })
+    Command::WorkloadCreate(WorkloadCreate {
+        id: id(number),
+        cluster,
+        spec,
+        operation: id(1_000_000 + number),
+        timeout_ms: 60_000,
+        ..Default::default()
+    })
 }
 
 fn delete(number: u128, operation: u128) -> Command {
@@ -39,7 +47,14 @@ fn delete(number: u128, operation: u128) -> Command {
 
 fn update(world: &World, number: u128, spec: WorkloadSpec, operation: u128) -> Command {
     let expected_revision = stored(world, number).unwrap().revision;
-    Command::WorkloadUpdate(WorkloadUpdate { id: id(number), expected_revision, spec, operation: id(operation), timeout_ms: 60_000 })
+    Command::WorkloadUpdate(WorkloadUpdate {
+        id: id(number),
+        expected_revision,
+        spec,
+        operation: id(operation),
+        timeout_ms: 60_000,
+        ..Default::default()
+    })
 }
 
 fn stored(world: &World, number: u128) -> Option<Workload> {
@@ -121,6 +136,44 @@ fn failed_create_is_marked_and_failed_update_is_reverted() {
     let kept = stored(&world, 20).unwrap();
     assert_eq!((kept.status(), kept.status_reason.as_deref()), (WorkloadStatus::Running, Some("because")));
     assert_eq!((kept.spec.manifest.as_str(), kept.engine_id.as_deref()), ("another", Some("e")));
+}
+
+#[test]
+fn a_refused_create_frees_the_name_unless_an_update_waits() {
+    let (mut world, cluster, epoch) = begun();
+    let refuse = |world: &mut World| {
+        let (state, failure) = (State::Failed.into(), operation::Failure::Refused.into());
+        world.done(Command::OperationEnd(OperationEnd { operation: id(1_000_020), epoch, state, failure, ..OperationEnd::default() }));
+    };
+    world.done(create(cluster, 20, spec(WorkloadKind::Pod, "web")));
+    refuse(&mut world);
+    assert_eq!(stored(&world, 20), None);
+    world.done(create(cluster, 21, spec(WorkloadKind::Pod, "web")));
+
+    let (mut world, ..) = begun();
+    world.done(create(cluster, 20, spec(WorkloadKind::Pod, "web")));
+    world.done(update(&world, 20, spec(WorkloadKind::Pod, "web"), 30));
+    refuse(&mut world);
+    assert_eq!(stored(&world, 20).unwrap().status(), WorkloadStatus::Failed);
+}
+
+#[test]
+fn a_stored_manifest_is_encrypted_only_as_it_was_read() {
+    let (mut world, cluster, _) = begun();
+    world.done(create(cluster, 20, spec(WorkloadKind::Pod, "web")));
+    let envelope = Envelope { field: "f".to_owned(), ..Envelope::default() };
+    let encrypt = |world: &World, data_key| {
+        let (Workload { id, revision: expected_revision, .. }, data_key) = (stored(world, 20).unwrap(), only_key("k", data_key).data_key);
+        Command::SpecEncrypt(SpecEncrypt { object: id.bytes().to_vec(), expected_revision, data_key, envelope: envelope.clone() })
+    };
+    let late = encrypt(&world, 1);
+    world.done(update(&world, 20, spec(WorkloadKind::Pod, "web"), 30));
+    assert_eq!(world.refused(late).class(), Class::Precondition);
+    let before = stored(&world, 20).unwrap();
+    world.done(encrypt(&world, 1));
+    let spec = WorkloadSpec { manifest: String::new(), envelope: Some(envelope.clone()), ..before.spec.clone() };
+    assert_eq!(stored(&world, 20).unwrap(), Workload { spec, ..before });
+    assert_eq!(world.refused(encrypt(&world, 2)).code, "data-key-different");
 }
 
 #[test]

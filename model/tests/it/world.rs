@@ -266,6 +266,7 @@ pub(crate) fn container_create(cluster: ClusterId, number: u128) -> Command {
         spec: model::container::ContainerSpec { name: format!("k{number}"), image: "busybox".to_owned(), ..Default::default() },
         operation: id(1_000_000 + number),
         timeout_ms: 60_000,
+        ..Default::default()
     })
 }
 

@@ -3,13 +3,15 @@
 //! Each write has an idempotency key, so any request can be repeated, also at another member, without a second effect.
 
 mod request;
+mod stream;
 
 use std::{cell::Cell, time::Duration};
 
 use http::{HeaderName, HeaderValue, Method, StatusCode, header::RETRY_AFTER};
-use openstack::{HttpResponse, Limits, Profile, Session};
+use openstack::{BodyStream, HttpResponse, Limits, Profile, Session};
 pub(crate) use request::Request;
 use serde_json::Value;
+pub(crate) use stream::{Event, Events};
 use tokio::{runtime::Runtime, time::Instant};
 
 use crate::{Error, config, control};
@@ -61,12 +63,28 @@ impl Api {
 
     /// Sends a request, and fails unless it succeeds.
     pub(crate) fn send(&self, request: &Request) -> Result<Response, Error> {
-        parse(&self.runtime.block_on(self.repeat(request))?)
+        self.block_on(self.send_async(request))
+    }
+
+    /// [`Self::send`] for use within [`Self::block_on`].
+    pub(crate) async fn send_async(&self, request: &Request) -> Result<Response, Error> {
+        parse(&self.repeat(request).await?.0)
+    }
+
+    /// Sends a request whose response lasts, and returns its body. Only the request is repeated, not a body that breaks off.
+    pub(crate) async fn open(&self, request: &Request) -> Result<BodyStream, Error> {
+        let (response, body) = self.repeat(&Request { is_streamed: true, ..request.clone() }).await?;
+        parse(&response)?;
+        body.ok_or_else(|| invalid_response("the body is missing"))
+    }
+
+    pub(crate) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
+        self.runtime.block_on(work)
     }
 
     /// Like [`Self::send`], but returns `None` for these statuses.
     pub(crate) fn send_unless(&self, request: &Request, statuses: &[StatusCode]) -> Result<Option<Response>, Error> {
-        let response = self.runtime.block_on(self.repeat(request))?;
+        let (response, _) = self.runtime.block_on(self.repeat(request))?;
         (!statuses.contains(&response.status)).then(|| parse(&response)).transpose()
     }
 
@@ -87,12 +105,12 @@ impl Api {
         self.runtime.block_on(async { tokio::time::sleep(duration).await });
     }
 
-    async fn repeat(&self, request: &Request) -> Result<HttpResponse, Error> {
+    async fn repeat(&self, request: &Request) -> Result<(HttpResponse, Option<BodyStream>), Error> {
         let (mut first_failure, mut backoff, mut is_in_doubt) = (None, FIRST_BACKOFF, false);
         loop {
             let (problem, wait) = match self.attempt(request).await {
-                Ok(response) if !is_transient(&response) => return Ok(response),
-                Ok(response) => {
+                Ok(exchange) if !is_transient(&exchange.0) => return Ok(exchange),
+                Ok((response, _)) => {
                     is_in_doubt |= response.status != StatusCode::TOO_MANY_REQUESTS;
                     (describe(&response), retry_after(&response).unwrap_or(backoff))
                 }
@@ -118,7 +136,7 @@ impl Api {
         }
     }
 
-    async fn attempt(&self, request: &Request) -> Result<HttpResponse, openstack::Error> {
+    async fn attempt(&self, request: &Request) -> Result<(HttpResponse, Option<BodyStream>), openstack::Error> {
         let headers = [
             ("openstack-api-version", Some("container-infra 1.14".to_owned())),
             ("x-openstack-request-id", Some(request.global_id())),
@@ -128,7 +146,12 @@ impl Api {
         let header = |(name, value): (_, Option<String>)| Some((HeaderName::from_static(name), HeaderValue::try_from(value?).ok()?));
         let headers = Vec::from_iter(headers.into_iter().filter_map(header));
         let session = &self.sessions[self.current.get()];
-        let response = session.ask(control::MEMBERS, request.method.clone(), &request.path, request.body.as_ref(), &headers);
+        let response = session.exchange(
+            (control::MEMBERS, request.method.clone(), &request.path),
+            request.body.as_ref(),
+            &headers,
+            request.is_streamed,
+        );
         let timed_out = |_| openstack::Error::TimedOut { service: control::MEMBERS.name.to_owned(), limit: request.timeout };
         tokio::time::timeout(request.timeout, response).await.map_err(timed_out)?
     }

@@ -26,12 +26,14 @@ pub(crate) struct Request {
     pub(super) id: Uuid,
     pub(super) timeout: Duration,
     pub(super) is_dry_run: bool,
+    /// Whether the response is read as it arrives. The timeout then ends with its head.
+    pub(super) is_streamed: bool,
 }
 
 impl Request {
     /// Creates a request for a path that is already encoded.
     pub(crate) fn raw(method: Method, path: String) -> Self {
-        Self { method, path, body: None, id: OsRandom.uuid(), timeout: TIMEOUT, is_dry_run: false }
+        Self { method, path, body: None, id: OsRandom.uuid(), timeout: TIMEOUT, is_dry_run: false, is_streamed: false }
     }
 
     /// Creates a request for a path of these segments. It fails for one that would select another route, even when encoded.

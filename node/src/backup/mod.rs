@@ -1,9 +1,11 @@
-//! Backups of a running member: on request through the control socket (`stream`), or into a directory at an interval (`schedule`).
+//! Backups of a running member: on request through the control socket (`stream`) or the API (`http`), or into a directory at an
+//! interval (`schedule`).
 //!
 //! [`raft::backup`] takes the consistent view and restores it. A member writes one backup at a time, on a blocking thread, so that neither
 //! requests nor Raft wait for it.
 
 mod file;
+pub(crate) mod http;
 mod metrics;
 pub(crate) mod progress;
 mod schedule;
@@ -73,7 +75,8 @@ impl Started {
         let _stop_on_drop = stop.clone().drop_guard();
         blocking(move || {
             let mut output = Stoppable { output, stop };
-            let summary = backup.write(&mut output);
+            let summary = backup.write(&mut output).map_err(|error| error.to_string());
+            let summary = summary.and_then(|summary| output.flush().map(|()| summary).map_err(|error| error.to_string()));
             drop(turn);
             summary.map(|summary| (summary, output.output))
         })

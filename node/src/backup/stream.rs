@@ -20,13 +20,13 @@ use crate::{
 };
 
 /// A client that reads nothing for this long is dropped, because its view keeps old rows on the disk.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often a waiting client looks for a signal.
-const READ_POLL: Duration = Duration::from_millis(200);
+pub(super) const READ_POLL: Duration = Duration::from_millis(200);
 
 const MAX_REPLY_BYTES: u64 = 64 << 10;
-const BUFFER_BYTES: usize = 256 << 10;
+pub(super) const BUFFER_BYTES: usize = 256 << 10;
 
 #[derive(Serialize, Deserialize)]
 struct Accepted {
@@ -82,6 +82,11 @@ pub(crate) fn receive<W: Write>(
     }
     let accepted: Accepted = control::decode_reply(&line)?;
     reserve(target, &Reserve { data_dir: data_dir.to_owned(), bytes: accepted.space_reserve_bytes }).map_err(failed())?;
+    copy_verified(input, target)
+}
+
+/// Copies a backup, and fails unless it is complete and intact.
+pub(super) fn copy_verified(input: impl Read, target: &mut impl Write) -> Result<Summary, Error> {
     let mut copy = Tee { input, target, ended: false };
     Reader::open(&mut copy).and_then(Reader::verify).map_err(|error| {
         let reason = if copy.ended { "the member stopped sending; see its log".to_owned() } else { error.to_string() };

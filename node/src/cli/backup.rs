@@ -2,7 +2,7 @@
 
 use std::{
     fs::File,
-    io::{BufReader, IsTerminal as _, Read, Write as _},
+    io::{BufReader, IsTerminal as _, Read, Write},
     path::{Path, PathBuf},
 };
 
@@ -22,15 +22,17 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::{Common, output::Output};
+use super::{Common, output::Output, tenant};
 use crate::{
     Error,
+    api_client::Api,
     backup::{
-        Target,
+        Reserve, Target, http,
         progress::{Progress, size},
         stream,
     },
     config::{self, Layers},
+    control,
     membership::Records,
 };
 
@@ -44,13 +46,16 @@ pub(super) struct Backup {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Save a backup from the member that runs on this host. It includes every write that was acknowledged before the command began
+    /// Save a backup from the member on this host, or through the API. It includes every write that was acknowledged before the command began
     Save {
         /// The file to create; - is standard output
         file: PathBuf,
         /// Replace the file if it exists
         #[arg(long)]
         force: bool,
+        /// The API's URL. The login is --os-cloud, the OS_* variables of an openrc file, or OS_TOKEN
+        #[arg(long, value_delimiter = ',', value_parser = tenant::parse_url)]
+        url: Vec<String>,
     },
     /// Check that a backup is complete and intact, and describe it (needs no running member)
     Verify {
@@ -109,42 +114,74 @@ struct RestoreReport {
 }
 
 impl Backup {
+    pub(super) fn needs_running_member(&self) -> bool {
+        matches!(self.action, Action::Save { .. })
+    }
+
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
         // The work blocks this thread, and the worker thread watches for signals.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        runtime.map_err(Error::system("failed to start the async runtime"))?.block_on(self.perform(common))
-    }
-
-    async fn perform(&self, common: &Common) -> Result<(), Error> {
-        let stop = cancel_on_signal()?;
+        let runtime = runtime.map_err(Error::system("failed to start the async runtime"))?;
+        let stop = runtime.block_on(async { cancel_on_signal() })?;
         match &self.action {
-            Action::Save { file, force } if file.as_os_str() == "-" => {
-                let mut out = std::io::stdout().lock();
-                if out.is_terminal() || *force || self.output.json {
-                    let reason = "a backup on standard output needs a pipe or a redirection, and takes neither --json nor --force";
-                    return Err(config::Error(reason.to_owned()).into());
-                }
-                let saved = Description::new(file, stream::receive(&common.directory()?, &mut out, |_, _| Ok(()), stop)?);
-                out.flush().map_err(Error::system("standard output"))?;
-                eprint!("saved to standard output\n{}", saved.text());
-                Ok(())
-            }
-            Action::Save { file, force } => {
-                let failed = || Error::system(file.display().to_string());
-                let directory = common.directory()?;
-                let mut target = Target::create(file, *force).map_err(failed())?;
-                let saved = Description::new(file, stream::receive(&directory, &mut target, Target::respect, stop)?);
-                target.finish().map_err(failed())?;
-                self.output.print(&saved, &format!("saved {}\n{}", saved.file, saved.text()))
-            }
+            Action::Save { file, force, url } => self.save(&Source::select(common, url)?, file, *force, stop),
             Action::Verify { file } => {
                 let verified = Description::new(file, open(file, "verifying", stop)?.verify().map_err(refused(file))?);
                 self.output.print(&verified, &format!("{} is complete and intact\n{}", verified.file, verified.text()))
             }
             Action::Restore(restore) => {
-                let report = restore.run(common, stop).await?;
+                let report = runtime.block_on(restore.run(common, stop))?;
                 self.output.print(&report, &report.text())
             }
+        }
+    }
+
+    fn save(&self, source: &Source, file: &Path, force: bool, stop: CancellationToken) -> Result<(), Error> {
+        if file.as_os_str() == "-" {
+            let mut out = std::io::stdout().lock();
+            if out.is_terminal() || force || self.output.json {
+                let reason = "a backup on standard output needs a pipe or a redirection, and takes neither --json nor --force";
+                return Err(config::Error(reason.to_owned()).into());
+            }
+            let saved = Description::new(file, source.receive(&mut out, |_, _| Ok(()), stop)?);
+            out.flush().map_err(Error::system("standard output"))?;
+            eprint!("saved to standard output\n{}", saved.text());
+            return Ok(());
+        }
+        let failed = || Error::system(file.display().to_string());
+        let mut target = Target::create(file, force).map_err(failed())?;
+        let saved = Description::new(file, source.receive(&mut target, Target::respect, stop)?);
+        target.finish().map_err(failed())?;
+        self.output.print(&saved, &format!("saved {}\n{}", saved.file, saved.text()))
+    }
+}
+
+/// The origin of a new backup.
+enum Source {
+    /// The member with this data directory.
+    Local(PathBuf),
+    Remote(Api),
+}
+
+impl Source {
+    /// A member on this host comes before the `OS_*` variables, which a script may have set for other commands.
+    fn select(common: &Common, url: &[String]) -> Result<Self, Error> {
+        let has_member = || common.directory().is_ok_and(|directory| directory.join(control::SOCKET).exists());
+        if url.is_empty() && common.os_cloud.is_none() && (has_member() || !matches!(common.cloud(), Ok(Some(_)))) {
+            return common.directory().map(Self::Local);
+        }
+        tenant::connect(common, url).map(Self::Remote)
+    }
+
+    fn receive<W: Write>(
+        &self,
+        target: &mut W,
+        reserve: impl FnOnce(&mut W, &Reserve) -> std::io::Result<()>,
+        stop: CancellationToken,
+    ) -> Result<Summary, Error> {
+        match self {
+            Self::Local(directory) => stream::receive(directory, target, reserve, stop),
+            Self::Remote(api) => http::receive(api, target, stop),
         }
     }
 }

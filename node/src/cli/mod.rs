@@ -135,6 +135,7 @@ impl Command {
     fn needs_running_member(&self) -> bool {
         match self {
             Self::Secrets(secrets) => !matches!(secrets.command, secrets::Secrets::Store { .. }),
+            Self::Backup(backup) => backup.needs_running_member(),
             Self::Import(import) => import.command.needs_running_member(),
             Self::Status(_)
             | Self::Tenant(_)

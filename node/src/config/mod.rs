@@ -7,6 +7,7 @@
 //! `layers` merges the sources, `read` validates the values, `show` prints them, and `redact` prepares them for reports.
 
 mod export;
+mod host;
 mod layers;
 mod read;
 mod redact;
@@ -68,6 +69,8 @@ pub struct Config {
     pub drivers: drivers::registry::Settings,
     /// Whether Keystone users other than administrators may run privileged nodes on the Docker Engine.
     pub tenant_machines: bool,
+    /// The configured address for the published ports of containers on that engine.
+    pub publish_address: Option<std::net::IpAddr>,
     /// The listener for cluster autoscalers, if enabled.
     pub autoscaler: Option<Autoscaler>,
     /// Threads.

@@ -54,6 +54,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         audit: read.audit()?,
         backup: read.backup()?,
         tenant_machines: read.flag("drivers.docker.tenant_machines")?,
+        publish_address: read.optional("drivers.docker.publish_address", Reader::host_address)?,
         autoscaler: read.optional("autoscaler.listen", Reader::autoscaler)?,
         runtime: read.runtime()?,
         stop: read.stop()?,
@@ -261,6 +262,11 @@ impl Reader<'_> {
         let filter = self.text("log.filter")?.to_owned();
         tracing_subscriber::EnvFilter::try_new(&filter).map_err(|error| self.invalid("log.filter", &error.to_string()))?;
         Ok(Log { format, filter, report_dir: self.path("log.report_dir")? })
+    }
+
+    fn host_address(&self, key: &str) -> Result<std::net::IpAddr, Error> {
+        let address = self.text(key)?.parse::<std::net::IpAddr>().ok().filter(|address| !address.is_unspecified());
+        address.ok_or_else(|| self.invalid(key, "must be the IP address at which users reach the host"))
     }
 
     fn docker_endpoint(&self, key: &str) -> Result<String, Error> {

@@ -17,7 +17,10 @@ use super::{
     report,
     wire::{Digest, Empty},
 };
-use crate::diagnostics::{self, Diagnostics};
+use crate::{
+    backup::{self, Backups},
+    diagnostics::{self, Diagnostics},
+};
 
 /// A change of the membership waits for a learner to catch up at most this long.
 const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -32,12 +35,19 @@ pub struct ControlHandler {
     insecure: bool,
     keyring: Option<Keyring>,
     diagnostics: Weak<Diagnostics>,
+    backups: Backups,
 }
 
 impl ControlHandler {
     /// Creates a handler. `insecure` means that peers connect without TLS; `keyring` holds the master keys.
-    pub(crate) const fn new(handle: Handle, insecure: bool, keyring: Option<Keyring>, diagnostics: Weak<Diagnostics>) -> Self {
-        Self { handle, insecure, keyring, diagnostics }
+    pub(crate) const fn new(
+        handle: Handle,
+        insecure: bool,
+        keyring: Option<Keyring>,
+        diagnostics: Weak<Diagnostics>,
+        backups: Backups,
+    ) -> Self {
+        Self { handle, insecure, keyring, diagnostics, backups }
     }
 
     /// Handles a request from the control socket. Events attribute it to an operator at this member.
@@ -54,7 +64,7 @@ impl ControlHandler {
             Request::Status { bays } => return done(report::report(handle, bays).await?),
             Request::Token { valid_ms } => return self.invite(Duration::from_millis(valid_ms)).await,
             Request::Events(asked) => return done(events::page(handle, &asked, Instant::now() + REQUEST_TIMEOUT).await?),
-            Request::Backup => return Err("a backup is saved on a member's host, with --data-dir".to_owned()),
+            Request::Backup => return Err("a backup has a route of its own; use jeroboam backup save".to_owned()),
             Request::Snapshot => return self.snapshot().await,
             Request::FinalizeUpgrade => return self.finalize_upgrade(operator).await,
             Request::Digest => {
@@ -150,6 +160,10 @@ impl Control for ControlHandler {
             self.dispatch(request, operator).await.unwrap_or_else(Reply::Refused)
         };
         serde_json::to_value(reply)
+    }
+
+    async fn backup(&self, operator: &Operator) -> Result<futures::stream::BoxStream<'static, std::io::Result<bytes::Bytes>>, String> {
+        backup::http::send(&self.backups, operator.actor.user_id.clone()).await
     }
 }
 

@@ -34,7 +34,7 @@ pub use wire::{
 };
 
 /// The socket's file name in the data directory.
-const SOCKET: &str = "control.sock";
+pub(crate) const SOCKET: &str = "control.sock";
 
 /// The maximum size of a request or response, in bytes.
 const MESSAGE_LIMIT: u64 = 8 << 20;

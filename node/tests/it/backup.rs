@@ -42,7 +42,9 @@ fn refuse_damaged_copies(member: &Member, file: &Path) {
 fn restored_group_has_the_saved_objects_and_moves_past_the_old_one() {
     let directory = tempfile::tempdir().unwrap();
     let (tokens, path) = (directory.path().join("tokens.toml"), directory.path().join("state.backup"));
-    fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
+    let entry =
+        |token: &str, role: &str| format!("[[token]]\ntoken = '{token}'\nproject_id = 'p'\nuser_id = 'alice'\nroles = ['{role}']\n");
+    fs::write(&tokens, entry("secret", "admin") + &entry("tenant", "member")).unwrap();
     let (tokens, file) = (tokens.to_str().unwrap(), path.to_str().unwrap());
     let mut old = Member::new(&directory.path().join("old"));
     old.start(&["--bootstrap", "--tokens", tokens, "--set", "cluster.bootstrap_wait=1ms"]);
@@ -54,6 +56,14 @@ fn restored_group_has_the_saved_objects_and_moves_past_the_old_one() {
     fs::write(&piped, old.ask(&["backup", "save", "-"]).stdout).unwrap();
     assert!(json(&old, &["backup", "verify", piped.to_str().unwrap()])["index"].as_u64() >= saved["index"].as_u64());
     assert_eq!(old.ask(&["backup", "save", "-", "--json"]).status.code(), Some(2));
+    let through_api = |token: &str| {
+        let (url, mut command) = (format!("http://{}", old.address), crate::jeroboam(&["backup", "save", "--force", "--url"]));
+        command.arg(url).arg(&piped).env("OS_TOKEN", token).output().unwrap()
+    };
+    fs::remove_file(&piped).unwrap();
+    assert!(complaint(&through_api("tenant")).contains("(HTTP 403)") && !piped.exists());
+    said(&through_api("secret"));
+    assert!(json(&old, &["backup", "verify", piped.to_str().unwrap()])["index"].as_u64() >= saved["index"].as_u64());
     create_template(&old, "lost");
     assert_eq!(fs::metadata(file).unwrap().mode() & 0o777, 0o600);
     assert!(complaint(&old.ask(&["backup", "save", file])).ends_with("the file exists; --force replaces it"));

@@ -12,12 +12,13 @@ use crate::{Member, complaint, post, run, said, send};
 
 /// Reads all files below a directory.
 fn files(directory: &Path, all: &mut Vec<(PathBuf, Vec<u8>)>) {
-    for entry in std::fs::read_dir(directory).unwrap() {
+    for entry in std::fs::read_dir(directory).into_iter().flatten() {
         let path = entry.unwrap().path();
-        match std::fs::metadata(&path).unwrap() {
-            found if found.is_dir() => files(&path, all),
-            found if found.is_file() => all.push((path.clone(), std::fs::read(&path).unwrap())),
-            _ => {}
+        // A running member may delete a file meanwhile.
+        if path.is_dir() {
+            files(&path, all);
+        } else if path.is_file() {
+            all.extend(std::fs::read(&path).ok().map(|bytes| (path, bytes)));
         }
     }
 }
@@ -33,6 +34,25 @@ fn holding(directory: &Path, needles: &[&[u8]]) -> Vec<String> {
     let mut all = Vec::new();
     files(directory, &mut all);
     all.into_iter().filter(|(_, bytes)| holds(bytes)).map(|(path, _)| path.display().to_string()).collect()
+}
+
+/// Returns the files below a directory that contain any of the texts.
+pub(crate) fn files_with(directory: &Path, texts: &[&str]) -> Vec<String> {
+    holding(directory, &Vec::from_iter(texts.iter().map(|text| text.as_bytes())))
+}
+
+/// Returns whether a row of a backup contains any of the texts. The file itself is compressed.
+pub(crate) fn backup_has(backup: &[u8], texts: &[&str]) -> bool {
+    let mut rows = Vec::new();
+    storage::backup::Reader::open(backup)
+        .unwrap()
+        .rows(|key, value| {
+            rows.extend([key, value].concat());
+            Ok(())
+        })
+        .unwrap();
+    let rows = String::from_utf8_lossy(&rows);
+    texts.iter().any(|text| rows.contains(text))
 }
 
 /// Random letters.

@@ -54,8 +54,21 @@ async fn auto_finalize_raises_the_version_when_the_last_member_is_upgraded() {
     let mut group = released_data().await;
     start(&mut group, &[1, 2], true).await;
     assert_eq!(cluster_version(&group).await, FIRST);
+    let directory = tempfile::tempdir().unwrap();
+    let has_manifest = async |group: &Group| {
+        let file = directory.path().join("backup");
+        group.command(2, &["backup", "save", "--force", file.to_str().unwrap()]).await.unwrap();
+        crate::secrets::backup_has(&std::fs::read(file).unwrap(), &["apiVersion"])
+    };
+    let pod = group.get(1, "/v1/pods/web").await.unwrap();
+    assert!(has_manifest(&group).await && pod["manifest"].is_string());
     start(&mut group, &[3], true).await;
     group.wait_for(1, "/v1/jeroboam/status", |status| status["cluster_version"] == VERSION).await.unwrap();
+
+    // The released data has its manifests in plain text.
+    let encrypted = async { while has_manifest(&group).await {} };
+    tokio::time::timeout(std::time::Duration::from_secs(90), encrypted).await.unwrap();
+    assert_eq!(group.get(1, "/v1/pods/web").await.unwrap(), pod);
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::erasure::Erasure;
 use crate::{Error, member_core::MemberCore, types::index_of};
 
 /// Entries kept in the log while the disk is nearly full.
@@ -18,8 +19,12 @@ const KEEP_WHEN_LOW: u64 = 100;
 pub(crate) async fn run(core: Arc<MemberCore>) {
     let mut ticks = interval(core.shared.settings.purge_interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut erasure = Erasure::default();
     loop {
         ticks.tick().await;
+        if let Err(error) = erasure.advance(&core).await {
+            tracing::warn!(%error, "failed to erase the plain text of encrypted specs");
+        }
         let compacted = if core.shared.store.space.is_low() { reclaim(&core).await } else { compact(&core, false).await };
         if let Err(error) = compacted {
             tracing::warn!(%error, "failed to compact the log");
@@ -48,7 +53,7 @@ pub(crate) async fn compact(core: &MemberCore, force: bool) -> Result<(), Error>
     purge(core, force, core.shared.settings.keep_entries).await
 }
 
-async fn purge(core: &MemberCore, force: bool, keep: u64) -> Result<(), Error> {
+pub(super) async fn purge(core: &MemberCore, force: bool, keep: u64) -> Result<(), Error> {
     let shared = &core.shared;
     let step = shared.settings.purge_step;
     let applied = shared.read.progress.applied();

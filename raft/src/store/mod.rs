@@ -10,6 +10,7 @@ pub(crate) mod compaction;
 pub(crate) mod conflict;
 pub(crate) mod disk_monitor;
 pub(crate) mod divergence;
+mod erasure;
 pub(crate) mod history;
 pub(crate) mod log_store;
 pub(crate) mod loss;

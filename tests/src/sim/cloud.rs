@@ -41,7 +41,7 @@ pub struct Effect {
 
 #[derive(Clone, Debug)]
 enum Change {
-    Create(DesiredContainer),
+    Create(Box<DesiredContainer>),
     Status(ContainerId, ContainerStatus),
     Remove(ContainerId),
     NetworkCreate,
@@ -205,6 +205,7 @@ impl Cloud {
 
 fn seen(id: ContainerId, found: &Made) -> ObservedContainer {
     ObservedContainer {
+        serving: None,
         id,
         cluster: found.cluster,
         external_id: found.number.to_string(),
@@ -295,7 +296,7 @@ impl Engine for Cloud {
     async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
         self.think().await;
         if self.seen(container.id).is_none() {
-            self.act(mark, Change::Create(container.clone())).await?;
+            self.act(mark, Change::Create(Box::new(container.clone()))).await?;
         }
         self.seen(container.id).ok_or_else(|| Error::Broken("it is gone again".to_owned()))
     }

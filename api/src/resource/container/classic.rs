@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::{collected::Executed, operations, outcome::Ended, volume};
+use super::{collected::Executed, operations, outcome::Ended, serving, volume};
 use crate::{
     error::Error,
     rest::{
@@ -28,12 +28,16 @@ use crate::{
 const COLLECTION: &str = "containers";
 
 /// The longest command line.
-const COMMAND_MAX: usize = 65_536;
+pub(super) const COMMAND_MAX: usize = 65_536;
 
 /// The smallest memory limit that engines accept, in bytes.
 const MEMORY_MIN: u64 = 4 << 20;
 
-const PATCH: Rules = Rules { internal: &["bay_uuid", "status", "volumes"], fixed: &["image"], dictionaries: &["environment"] };
+const PATCH: Rules = Rules {
+    internal: &["bay_uuid", "status", "volumes", "ports", "restart_policy", "health_check", "replicas", "registry"],
+    fixed: &["image"],
+    dictionaries: &["environment"],
+};
 
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct ContainerRow<'a> {
@@ -43,10 +47,15 @@ pub(crate) struct ContainerRow<'a> {
     image: &'a str,
     command: Option<&'a str>,
     status: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    status_reason: Option<&'a str>,
     memory: Option<&'a str>,
     environment: Option<&'a BTreeMap<String, String>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     volumes: Vec<volume::VolumeResponse<'a>>,
+    #[serde(flatten)]
+    serving: serving::ServingResponse<'a>,
     links: Links<'a>,
 }
 
@@ -60,9 +69,11 @@ impl<'a> ContainerRow<'a> {
             image: &spec.image,
             command: spec.command.as_deref(),
             status: container.status().word(),
+            status_reason: container.status_reason.as_deref(),
             memory: spec.memory.as_deref(),
             environment: (!spec.environment.is_empty()).then_some(&spec.environment),
             volumes: spec.volumes.iter().map(volume::VolumeResponse::from).collect(),
+            serving: container.into(),
             links: link::links(base, COLLECTION, container.id.uuid()),
         }
     }
@@ -117,7 +128,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<ContainerResponse<'sta
 }
 
 /// Reads the fields common to create and update. `image_id` is the pre-2015 name of `image`.
-fn read(fields: &mut Fields) -> ContainerSpec {
+fn read(fields: &mut Fields, others: ContainerSpec) -> ContainerSpec {
     let image = if fields.has("image_id") && !fields.has("image") { "image_id" } else { "image" };
     let memory = fields.text("memory").some();
     if memory.as_deref().is_some_and(|memory| bytes_of(memory).is_none_or(|bytes| bytes < MEMORY_MIN)) {
@@ -129,7 +140,7 @@ fn read(fields: &mut Fields) -> ContainerSpec {
         command: fields.text_within("command", 1, COMMAND_MAX).some(),
         memory,
         environment: fields.dictionary("environment").or(BTreeMap::new()),
-        volumes: Vec::new(),
+        ..others
     }
 }
 
@@ -151,10 +162,11 @@ fn bytes_of(memory: &str) -> Option<u64> {
 /// Reads the cluster and the spec of a new container.
 fn read_new(fields: &mut Fields) -> (String, ContainerSpec) {
     fields.read_only(&["links", "created_at", "updated_at", "project_id", "user_id"]);
-    fields.ignore(&["uuid", "status"]);
+    fields.ignore(&["uuid", "status", "status_reason", "exit_code"]);
     let cluster = if fields.has("cluster_uuid") && !fields.has("bay_uuid") { "cluster_uuid" } else { "bay_uuid" };
-    let volumes = volume::read(fields);
-    (fields.required(cluster), ContainerSpec { volumes, ..read(fields) })
+    let spec = ContainerSpec { volumes: volume::read(fields), ..ContainerSpec::default() };
+    let (cluster, spec) = (fields.required(cluster), read(fields, spec));
+    (cluster, serving::read(fields, spec))
 }
 
 /// Declares the request body for the OpenAPI document.
@@ -193,7 +205,7 @@ fn document(spec: &ContainerSpec) -> Object {
 pub(crate) async fn update(call: &Call<'_>) -> Result<Reply<ContainerResponse<'static>>, Error> {
     let changed = operations::update(call, call.param(0), |spec| {
         let mut fields = patch::apply(document(spec), &call.body, &PATCH)?;
-        let spec = ContainerSpec { volumes: spec.volumes.clone(), ..read(&mut fields) };
+        let spec = read(&mut fields, spec.clone());
         fields.finish()?;
         Ok(spec)
     })
@@ -255,11 +267,6 @@ pub(crate) async fn unpause(call: &Call<'_>) -> Result<DoneOrInProgress, Error> 
 #[schemars(inline)]
 pub(crate) struct Output {
     pub(crate) output: String,
-}
-
-/// `GET /v1/containers/{container}/logs`
-pub(crate) async fn logs(call: &Call<'_>) -> Result<Reply<Output>, Error> {
-    Reply::json(&Output { output: operations::logs(call, call.param(0)).await? })
 }
 
 /// Reads the command to execute from the query, a form or a JSON body.

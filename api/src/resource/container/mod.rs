@@ -6,7 +6,12 @@
 pub(crate) mod classic;
 pub(crate) mod collected;
 pub(crate) mod fault;
+mod host;
+pub(crate) mod logs;
 pub(crate) mod operations;
 pub(crate) mod outcome;
 pub(crate) mod owner;
+mod relay;
+mod serving;
+pub(crate) mod session;
 pub(crate) mod volume;

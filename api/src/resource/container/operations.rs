@@ -2,24 +2,26 @@
 
 use futures::StreamExt;
 use model::{
-    Class, Command, NamePage, Page, cluster,
+    Class, Command, NamePage, Page, View, cluster,
+    cluster_secrets::DataKey,
     command::{ContainerAct, ContainerCreate, ContainerUpdate},
     container::{Container, ContainerSpec, query},
     defaults,
-    id::{ContainerId, OperationId},
+    id::{ClusterId, ContainerId, OperationId},
     operation::Kind,
-    peer::{ExecuteRequest, LogsRequest, method},
+    peer::{ExecuteRequest, method},
 };
 use prost::Message;
 use uuid::Uuid;
 
 use super::{
     collected::Executed,
-    fault,
+    fault, host,
     outcome::{self, Ended},
     owner,
 };
 use crate::{
+    encrypt,
     error::Error,
     rest::{
         call::{Applied, Call, ident, require_one},
@@ -79,16 +81,23 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> 
             pager.select_where(marker.as_ref(), own, |page: &Page| query::of_cluster(view, cluster.id, page)).await?
         }
     };
-    if rows.len() > REFRESH_MAX || call.options.stale {
-        return Ok((rows, pager));
-    }
+    let mut rows = rows.into_iter().map(|container| encrypt::decrypted(call, view, container)).collect::<Result<Vec<_>, _>>()?;
     drop(reading);
-    let refreshes = rows.into_iter().map(|container| owner::refreshed(call, container));
-    Ok((futures::stream::iter(refreshes).buffered(REFRESH_CONCURRENCY).collect().await, pager))
+    if rows.len() <= REFRESH_MAX && !call.options.stale {
+        let refreshes = rows.into_iter().map(|container| owner::refreshed(call, container));
+        rows = futures::stream::iter(refreshes).buffered(REFRESH_CONCURRENCY).collect().await;
+    }
+    locate(call, &mut rows).await?;
+    Ok((rows, pager))
+}
+
+async fn locate(call: &Call<'_>, containers: &mut [Container]) -> Result<(), Error> {
+    let reading = call.read_after(0).await?;
+    containers.iter_mut().try_for_each(|container| host::locate(&*reading.view, container))
 }
 
 /// Finds a container in the caller's project and checks `rule` on it.
-fn find(call: &Call<'_>, view: &(impl model::View + ?Sized), name: &str, rule: &str) -> Result<Container, Error> {
+pub(super) fn find(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) -> Result<Container, Error> {
     let container: Container = require_one(query::find(view, ident(name), call.own_scope())?, NOUN, name)?;
     call.allow_to(rule, (&container.project_id, &container.user_id), container.id.uuid(), &container.spec.name)?;
     // Most callers keep the container while they wait for its owner.
@@ -100,34 +109,33 @@ fn find(call: &Call<'_>, view: &(impl model::View + ?Sized), name: &str, rule: &
 pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<Container, Error> {
     call.allow_any("container:get")?;
     let reading = call.read().await?;
-    let container = find(call, &*reading.view, name, "container:get")?;
+    let container = encrypt::decrypted(call, &*reading.view, find(call, &*reading.view, name, "container:get")?)?;
     drop(reading);
-    Ok(if call.options.stale { container } else { owner::refreshed(call, container).await })
+    let mut container = if call.options.stale { container } else { owner::refreshed(call, container).await };
+    locate(call, std::slice::from_mut(&mut container)).await?;
+    Ok(container)
 }
 
 /// Creates a container and waits until the engine has it. On timeout, returns the container in its current state.
 pub(super) async fn create(call: &Call<'_>, cluster: &str, mut spec: ContainerSpec) -> Result<WriteResult, Error> {
     call.allow("container:create")?;
     let changes = call.app.handle.changes();
-    let reading = call.read_newest().await?;
-    let applied = match call.prior_outcome(&reading)? {
-        Some(applied) => applied,
-        None => {
-            let found = require_one(cluster::query::find(&*reading.view, ident(cluster), call.own_scope())?, "cluster", cluster);
-            let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
-            drop(reading);
-            let rng = &call.app.handle.platform().rng;
-            if spec.name.is_empty() {
-                spec.name = defaults::name(rng.number(), rng.number(), NOUN);
-            }
-            let command = ContainerCreate {
-                id: ContainerId::new(call.uuid()),
-                cluster: cluster.id,
-                spec,
-                operation: OperationId::new(call.uuid()),
-                timeout_ms: defaults::CONTAINER_TIMEOUT_MS,
-            };
-            call.write(Command::ContainerCreate(command)).await?
+    if spec.name.is_empty() {
+        let rng = &call.app.handle.platform().rng;
+        spec.name = defaults::name(rng.number(), rng.number(), NOUN);
+    }
+    let mut attempt = 1;
+    let applied = loop {
+        let reading = call.read_newest().await?;
+        if let Some(applied) = call.prior_outcome(&reading)? {
+            break applied;
+        }
+        let command = new_container(call, &*reading.view, cluster, spec.clone())?;
+        drop(reading);
+        match call.write(Command::ContainerCreate(command)).await {
+            // The cluster's data key has changed.
+            Err(error) if call.should_retry(attempt, &error) => attempt += 1,
+            written => break written?,
         }
     };
     if let Some(operation) = applied.operation() {
@@ -136,12 +144,39 @@ pub(super) async fn create(call: &Call<'_>, cluster: &str, mut spec: ContainerSp
     read_back(call, &applied).await
 }
 
+fn new_container(call: &Call<'_>, view: &(impl View + ?Sized), cluster: &str, spec: ContainerSpec) -> Result<ContainerCreate, Error> {
+    let found = require_one(cluster::query::find(view, ident(cluster), call.own_scope())?, "cluster", cluster);
+    let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
+    let (id, operation, timeout_ms) = (ContainerId::new(call.uuid()), OperationId::new(call.uuid()), defaults::CONTAINER_TIMEOUT_MS);
+    let mut create = ContainerCreate { id, cluster: cluster.id, spec, operation, timeout_ms, ..ContainerCreate::default() };
+    host::protect(call, view, &cluster, &mut create)?;
+    create.data_key = encrypt_spec(call, view, (cluster.id, id), &mut create.spec)?;
+    Ok(create)
+}
+
+/// Earlier releases stored an environment without a key, so that still works. A registry's password is never stored in plain text.
+fn encrypt_spec(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    (cluster, id): (ClusterId, ContainerId),
+    spec: &mut ContainerSpec,
+) -> Result<Option<DataKey>, Error> {
+    let data_key = encrypt::encrypt_spec(call, view, (cluster, id.bytes()), spec)?;
+    if data_key.is_none() && spec.registry.is_some() {
+        super::relay::require_upgrade(view)?;
+        return Err(Error::busy("a registry login needs an encryption key on every member; the operator must set secrets.key_file"));
+    }
+    Ok(data_key)
+}
+
 /// Reads the container after a write.
 async fn read_back(call: &Call<'_>, applied: &Applied) -> Result<WriteResult, Error> {
     let reading = call.read_after(applied.index).await?;
     let container = query::by_id(&*reading.view, ContainerId::new(applied.object()))?;
     let gone = || Error::missing("the container was created but has since been deleted").replayed(applied.replayed);
-    Ok(WriteResult { container: container.ok_or_else(gone)?, replayed: applied.replayed })
+    let mut container = encrypt::decrypted(call, &*reading.view, container.ok_or_else(gone)?)?;
+    host::locate(&*reading.view, &mut container)?;
+    Ok(WriteResult { container, replayed: applied.replayed })
 }
 
 /// Updates a container's record. The engine is not told.
@@ -157,14 +192,19 @@ pub(super) async fn update(
         if let Some(applied) = call.prior_outcome(&reading)? {
             return read_back(call, &applied).await;
         }
-        let container = find(call, &*reading.view, name, "container:update")?;
-        drop(reading);
-        call.check_revision(container.revision)?;
-        let mut spec = change(&container.spec)?;
+        let stored = find(call, &*reading.view, name, "container:update")?;
+        call.check_revision(stored.revision)?;
+        let plain = encrypt::decrypted(call, &*reading.view, stored.clone())?.spec;
+        let mut spec = change(&plain)?;
         if spec.name.is_empty() {
-            spec.name.clone_from(&container.spec.name);
+            spec.name.clone_from(&plain.name);
         }
-        let command = ContainerUpdate { id: container.id, expected_revision: container.revision, spec };
+        let is_unchanged = spec == plain;
+        let data_key = encrypt_spec(call, &*reading.view, (stored.cluster, stored.id), &mut spec)?;
+        drop(reading);
+        // A new envelope would count as a change.
+        let spec = if is_unchanged && stored.spec.envelope.is_some() && data_key.is_some() { stored.spec } else { spec };
+        let command = ContainerUpdate { id: stored.id, expected_revision: stored.revision, spec, data_key };
         match call.write(Command::ContainerUpdate(command)).await {
             Ok(applied) => return read_back(call, &applied).await,
             Err(error) if call.should_retry(attempt, &error) => attempt += 1,
@@ -216,23 +256,8 @@ pub(super) async fn act(call: &Call<'_>, name: &str, kind: Kind, rule: &str) -> 
     Ok(ActionResult { ended, operation, replayed: applied.replayed })
 }
 
-/// Returns a container's logs.
-pub(super) async fn logs(call: &Call<'_>, name: &str) -> Result<String, Error> {
-    call.allow_any("container:logs")?;
-    let reading = call.read().await?;
-    let container = find(call, &*reading.view, name, "container:logs")?;
-    drop(reading);
-    let request = LogsRequest { container: container.id, ..LogsRequest::default() }.encode_to_vec();
-    let stream = owner::stream(call, container.cluster, method::LOGS, &request).await?;
-    let collected = owner::collect(call, stream).await?;
-    match &collected.ended {
-        Some(ended) if ended.reason.is_some() => Err(stream_error(ended)),
-        _ => Ok(collected.text()),
-    }
-}
-
 /// Converts the engine's error at the end of a stream.
-fn stream_error(ended: &model::peer::Ended) -> Error {
+pub(super) fn stream_error(ended: &model::peer::Ended) -> Error {
     fault::of(Kind::ContainerExecute, ended.failure(), ended.reason.as_deref().unwrap_or_default())
 }
 
@@ -241,8 +266,7 @@ pub(super) async fn execute(call: &Call<'_>, name: &str, command: String) -> Res
     call.allow_any("container:execute")?;
     let (applied, container) = accept(call, name, Kind::ContainerExecute, Some(command), "container:execute").await?;
     let (Some(container), Some(operation)) = (container.filter(|_| !applied.replayed), applied.operation()) else {
-        let words = "this command was run before under the same idempotency key; its output is not kept";
-        return Err(Error::class(Class::Conflict, words).replayed(true));
+        return Err(ran_before());
     };
     let request = ExecuteRequest { operation: OperationId::new(operation), index: applied.index }.encode_to_vec();
     let stream = owner::stream(call, container.cluster, method::EXECUTE, &request).await?;
@@ -252,6 +276,11 @@ pub(super) async fn execute(call: &Call<'_>, name: &str, command: String) -> Res
         Some(ended) => Ok(Executed { output: collected.text(), exit_code: ended.exit_code }),
         None => Err(Error::engine("the output stream was interrupted; the result of the command is unknown")),
     }
+}
+
+/// Returns the error for a command whose idempotency key has been used.
+pub(crate) fn ran_before() -> Error {
+    Error::class(Class::Conflict, "this command was run before under the same idempotency key; its output is not kept").replayed(true)
 }
 
 impl Row for Container {

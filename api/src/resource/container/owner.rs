@@ -31,16 +31,19 @@ pub(super) async fn refreshed(call: &Call<'_>, mut container: Container) -> Cont
         Ok(Some(seen)) if seen.exists => {
             container.status = seen.status;
             container.status_reason = seen.reason;
+            (container.exit_code, container.serving) = (seen.exit_code, seen.serving);
         }
         // A container without an engine id is still being created; one with an id has vanished.
         Ok(Some(_)) if container.engine_id.is_some() => {
             container.set_status(ContainerStatus::Error);
+            container.serving = None;
             container.status_reason = Some("the container no longer exists in the engine".to_owned());
         }
         Ok(Some(_) | None) => {}
         Err(reason) => {
             container.set_status(ContainerStatus::Unknown);
             container.status_reason = Some(reason);
+            container.serving.iter_mut().for_each(|serving| serving.health = None);
         }
     }
     container
@@ -62,6 +65,21 @@ async fn poll(call: &Call<'_>, container: &Container, limit: Instant) -> Result<
 /// # Errors
 /// The owner's error, or 503.
 pub(crate) async fn stream(call: &Call<'_>, cluster: ClusterId, method: &str, body: &[u8]) -> Result<ByteStream<raft::Error>, Error> {
+    Ok(open(call, cluster, method, body).await?.1)
+}
+
+/// Like [`stream`], and also returns the owner.
+pub(super) async fn open(
+    call: &Call<'_>,
+    cluster: ClusterId,
+    method: &str,
+    body: &[u8],
+) -> Result<(MemberId, ByteStream<raft::Error>), Error> {
+    // After a lost connection, a session's command may have started.
+    let is_retryable = |error: &raft::Error| match error {
+        raft::Error::Unreachable { .. } => method != method::SESSION_OPEN,
+        error => matches!(error, raft::Error::NotNow(_)),
+    };
     // A command may stay silent until the overall wait ends.
     let wait_until = Instant::now() + call.app.settings.container_timeout;
     loop {
@@ -70,8 +88,8 @@ pub(crate) async fn stream(call: &Call<'_>, cluster: ClusterId, method: &str, bo
                 Ok(mut stream) => match timeout_at(wait_until, stream.next()).await.map_err(|_| unfinished())? {
                     // A remote owner reports `NotNow` as the first item of the stream.
                     Some(Err(error)) if is_retryable(&error) => {}
-                    Some(first) => return Ok(futures::stream::iter([first]).chain(stream).boxed()),
-                    None => return Ok(futures::stream::empty().boxed()),
+                    Some(first) => return Ok((owner, futures::stream::iter([first]).chain(stream).boxed())),
+                    None => return Ok((owner, futures::stream::empty().boxed())),
                 },
                 Err(error) if is_retryable(&error) => {}
                 Err(error) => return Err(words(error)),
@@ -88,12 +106,8 @@ fn unfinished() -> Error {
     Error::busy("timed out waiting for the end of the output")
 }
 
-const fn is_retryable(error: &raft::Error) -> bool {
-    matches!(error, raft::Error::NotNow(_) | raft::Error::Unreachable { .. })
-}
-
 /// Converts a permanent error from the owner.
-fn words(error: raft::Error) -> Error {
+pub(super) fn words(error: raft::Error) -> Error {
     match error {
         raft::Error::Refused(words) => Error::engine(words),
         error => Error::from(error),

@@ -15,6 +15,7 @@ use super::{
     source::{self, Source},
 };
 use crate::{
+    encrypt,
     error::Error,
     resource::container::outcome,
     rest::{
@@ -72,7 +73,11 @@ pub(super) async fn list(
             pager.select_where(marker.as_ref(), own, |page: &Page| query::of_kind(view, cluster.id, kind, page)).await?
         }
     };
-    Ok((rows, pager))
+    if rule != collection.rules.detail {
+        return Ok((rows, pager));
+    }
+    // Only that list shows manifests.
+    Ok((rows.into_iter().map(|workload| encrypt::decrypted(call, view, workload)).collect::<Result<_, _>>()?, pager))
 }
 
 /// Finds a workload in the caller's project and checks `rule` on it.
@@ -102,7 +107,7 @@ pub(super) fn named(
 pub(super) async fn show(call: &Call<'_>, collection: &Collection, reference: &WorkloadRef<'_>) -> Result<Workload, Error> {
     call.allow_any(collection.rules.get)?;
     let reading = call.read().await?;
-    named(call, collection, reference, &*reading.view, collection.rules.get)
+    encrypt::decrypted(call, &*reading.view, named(call, collection, reference, &*reading.view, collection.rules.get)?)
 }
 
 /// Creates a workload and waits until the engine has it. On timeout, returns the workload in its current state. A replay does not fetch
@@ -117,14 +122,18 @@ pub(super) async fn create(call: &Call<'_>, collection: &Collection, cluster: &s
             let found = require_one(cluster::query::find(&*reading.view, ident(cluster), call.own_scope())?, "cluster", cluster);
             let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
             drop(reading);
-            let command = WorkloadCreate {
-                id: WorkloadId::new(call.uuid()),
-                cluster: cluster.id,
-                spec: source::read(call, collection, source).await?,
-                operation: OperationId::new(call.uuid()),
-                timeout_ms: defaults::WORKLOAD_TIMEOUT_MS,
-            };
-            call.write(Command::WorkloadCreate(command)).await?
+            let (id, spec) = (WorkloadId::new(call.uuid()), source::read(call, collection, source).await?);
+            let (cluster, operation, timeout_ms) = (cluster.id, OperationId::new(call.uuid()), defaults::WORKLOAD_TIMEOUT_MS);
+            let mut attempt = 1;
+            loop {
+                let mut command = WorkloadCreate { id, cluster, spec: spec.clone(), operation, timeout_ms, data_key: None };
+                command.data_key = encrypt::encrypt_spec(call, &*call.read_local().await?.view, (cluster, id.bytes()), &mut command.spec)?;
+                match call.write(Command::WorkloadCreate(command)).await {
+                    // The cluster's data key has changed.
+                    Err(error) if call.should_retry(attempt, &error) => attempt += 1,
+                    written => break written?,
+                }
+            }
         }
     };
     ended(call, changes, &applied).await?;
@@ -143,7 +152,7 @@ async fn read_back(call: &Call<'_>, applied: &Applied) -> Result<WriteResult, Er
     let reading = call.read_after(applied.index).await?;
     let workload = query::by_id(&*reading.view, WorkloadId::new(applied.object()))?;
     let gone = || Error::missing("the workload was created but has since been deleted").replayed(applied.replayed);
-    Ok(WriteResult { workload: workload.ok_or_else(gone)?, replayed: applied.replayed })
+    Ok(WriteResult { workload: encrypt::decrypted(call, &*reading.view, workload.ok_or_else(gone)?)?, replayed: applied.replayed })
 }
 
 /// Replaces a workload's manifest and waits until the engine has applied it.
@@ -165,12 +174,16 @@ pub(super) async fn update(
             return read_back(call, &applied).await;
         }
         let workload = named(call, collection, reference, &*reading.view, collection.rules.update)?;
+        let workload = encrypt::decrypted(call, &*reading.view, workload)?;
         drop(reading);
         call.check_revision(workload.revision)?;
+        let mut spec = source::read(call, collection, change(&workload.spec)?).await?;
+        let data_key = encrypt::encrypt_spec(call, &*call.read_local().await?.view, (workload.cluster, workload.id.bytes()), &mut spec)?;
         let command = WorkloadUpdate {
             id: workload.id,
             expected_revision: workload.revision,
-            spec: source::read(call, collection, change(&workload.spec)?).await?,
+            spec,
+            data_key,
             operation: OperationId::new(call.uuid()),
             timeout_ms: defaults::WORKLOAD_TIMEOUT_MS,
         };

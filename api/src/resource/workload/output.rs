@@ -1,7 +1,7 @@
 //! Pod logs and command output, streamed from the cluster's owner as for containers.
 
 use model::{
-    Class, Command,
+    Command,
     command::WorkloadExecute,
     defaults,
     id::OperationId,
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     error::Error,
-    resource::container::{collected::Executed, fault, owner},
+    resource::container::{collected::Executed, fault, operations::ran_before, owner},
     rest::call::Call,
 };
 
@@ -76,9 +76,4 @@ pub(super) async fn execute(
         Some(ended) => Ok(Executed { output: collected.text(), exit_code: ended.exit_code }),
         None => Err(Error::engine("the output stream was interrupted; the result of the command is unknown")),
     }
-}
-
-fn ran_before() -> Error {
-    let words = "this command was run before under the same idempotency key; its output is not kept";
-    Error::class(Class::Conflict, words).replayed(true)
 }

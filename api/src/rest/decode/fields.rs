@@ -67,6 +67,8 @@ pub(crate) enum Kind {
     Texts { max: usize },
     /// A list of objects with these fields.
     Objects { max: usize, fields: Vec<Note> },
+    /// An object with these fields.
+    Object(Vec<Note>),
 }
 
 /// The description of a field, for the OpenAPI document.
@@ -214,6 +216,15 @@ impl Fields {
         }
     }
 
+    /// Like [`Self::integer`], but refuses a fraction or a boolean, which Magnum converts.
+    pub(crate) fn exact_integer(&mut self, key: &str, min: u32, max: u32) -> Given<u32> {
+        let is_inexact = |value: &Value| matches!(value, Value::Bool(_)) || matches!(value, Value::Float(number) if number.fract() != 0.0);
+        if self.object.iter().any(|(name, value)| name == key && is_inexact(value)) {
+            self.add_error(format!("{key} must be a whole number"));
+        }
+        self.integer(key, min, max)
+    }
+
     pub(crate) fn boolean(&mut self, key: &str) -> Given<bool> {
         self.note(key, || Kind::Boolean);
         self.convert(key, "a boolean", |value| scalar::boolean(&value).ok_or(value))
@@ -294,13 +305,30 @@ impl Fields {
                 self.add_error(format!("{key}[{index}] must be an object, not {}", value.kind()));
                 continue;
             };
-            let mut fields = Self::new(object);
-            all.push(read(&mut fields));
-            if let Err(error) = fields.finish() {
-                self.add_error(error.with_context(&format!("{key}[{index}]")).to_string());
-            }
+            all.push(self.read_nested(&format!("{key}[{index}]"), object, read));
         }
         Given::Set(all)
+    }
+
+    /// Takes an object and reads it with `read`. Another value is not repeated in the error, because it may be a password.
+    pub(crate) fn object<T>(&mut self, key: &str, read: fn(&mut Self) -> T) -> Option<T> {
+        self.note(key, || Kind::Object(Self::known(|fields| drop(read(fields)))));
+        match self.pull(key).some()? {
+            Value::Map(object) => Some(self.read_nested(key, object, read)),
+            other => {
+                self.add_error(format!("{key} must be an object, not {}", other.kind()));
+                None
+            }
+        }
+    }
+
+    fn read_nested<T>(&mut self, name: &str, object: Object, read: fn(&mut Self) -> T) -> T {
+        let mut fields = Self::new(object);
+        let value = read(&mut fields);
+        if let Err(error) = fields.finish() {
+            self.add_error(error.with_context(name).to_string());
+        }
+        value
     }
 
     /// Records an error if a mandatory field is absent or null, and returns a default so that validation can continue.
@@ -320,8 +348,13 @@ impl Fields {
 
     /// Takes a mandatory string.
     pub(crate) fn required(&mut self, key: &str) -> String {
+        self.required_within(key, TEXT_MAX)
+    }
+
+    /// Takes a mandatory string of up to `max` characters.
+    pub(crate) fn required_within(&mut self, key: &str, max: usize) -> String {
         let there = self.has(key);
-        let given = self.text(key);
+        let given = self.text_within(key, 1, max);
         self.mandatory(key, given, there)
     }
 

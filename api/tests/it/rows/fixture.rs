@@ -84,6 +84,7 @@ impl Fixture {
             "manifest" => self.manifest(),
             "node" => self.made("/v1/nodes", r#"{"type":"virt"}"#, "member").await,
             "project" => self.quota().await,
+            "session" => "1.none".to_owned(),
             "resource" => "Cluster".to_owned(),
             "federation" => self.federation().await,
             "fresh" => self.name(),

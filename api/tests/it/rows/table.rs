@@ -610,6 +610,11 @@ pub(super) const ROWS: &[Row] = &[
             .wrong(&[path(400, "/v1/pods/{pod}/execute"), path(409, "/v1/pods/{pod}/execute?command=fail")]),
     )
     .and(&["workloads::pod_serves_logs_and_runs_commands_once"]),
+    held(
+        "J-SESSION-01",
+        &[("POST", "/v1/containers/{container}/sessions"), ("POST", "/v1/containers/{container}/sessions/{session}")],
+        &["containers::a_session_runs_once_and_only_in_its_project"],
+    ),
     played("J-EVENT-01", thing("GET", "/v1/clusters/{cluster}/events", OK).read())
         .and(&["events::cluster_events_are_paged_and_access_checked"]),
     played("J-OP-01", thing("GET", "/v1/clusters/{cluster}/operations", OK).read())
@@ -667,7 +672,7 @@ pub(super) const ROWS: &[Row] = &[
         &[("GET", "/v1/jeroboam/operations"), ("GET", "/v1/jeroboam/orphans"), ("POST", "/v1/jeroboam/clusters/{cluster}/reset-status")],
         &["admin::admins_see_raft_group_status", "operations::second_resize_supersedes_the_first", "actions::upgrade_pauses_and_resumes"],
     ),
-    held("J-ADMIN-05", &[("POST", "/v1/jeroboam/control")], &["admin::admin_commands_run_as_the_caller"]),
+    held("J-ADMIN-05", &[("POST", "/v1/jeroboam/control"), ("GET", "/v1/jeroboam/backup")], &["admin::admin_commands_run_as_the_caller"]),
     held(
         "J-IMPORT-01",
         &[("POST", "/v1/jeroboam/import/clustertemplate"), ("POST", "/v1/jeroboam/import/quota")],

@@ -87,6 +87,7 @@ fn observation() -> impl Strategy<Value = Observation> {
             status,
             reason: None,
             engine_id,
+            ..Default::default()
         }),
         0..3,
     );
@@ -266,10 +267,10 @@ fn workload_spec() -> impl Strategy<Value = WorkloadSpec> {
 fn workloads() -> impl Strategy<Value = Command> {
     prop_oneof![
         4 => (some(), some(), workload_spec(), operation()).prop_map(|(workload, cluster, spec, operation)| {
-            Command::WorkloadCreate(WorkloadCreate { id: workload, cluster, spec, operation: id(operation), timeout_ms: 50 })
+            Command::WorkloadCreate(WorkloadCreate { id: workload, cluster, spec, operation: id(operation), timeout_ms: 50, ..Default::default() })
         }),
         2 => (some(), present(), workload_spec(), operation()).prop_map(|(workload, expected_revision, spec, operation)| {
-            Command::WorkloadUpdate(WorkloadUpdate { id: workload, expected_revision, spec, operation: id(operation), timeout_ms: 50 })
+            Command::WorkloadUpdate(WorkloadUpdate { id: workload, expected_revision, spec, operation: id(operation), timeout_ms: 50, ..Default::default() })
         }),
         2 => (some(), operation()).prop_map(|(workload, operation)| {
             Command::WorkloadDelete(WorkloadDelete { id: workload, expected_revision: 0, operation: id(operation), timeout_ms: 50 })
@@ -304,12 +305,13 @@ fn clusters() -> impl Strategy<Value = Command> {
         1 => (some(), 0_i32..9).prop_map(|(cluster, status)| {
             Command::ClusterReset(ClusterReset { id: cluster, status, reason: "by hand".to_owned() })
         }),
-        4 => (some(), some(), operation()).prop_map(|(container, cluster, operation)| {
-            let spec = ContainerSpec { name: "k".to_owned(), image: "i".to_owned(), ..ContainerSpec::default() };
-            Command::ContainerCreate(ContainerCreate { id: container, cluster, spec, operation: id(operation), timeout_ms: 50 })
+        4 => (some(), some(), operation(), proptest::option::of(0_u32..2)).prop_map(|(container, cluster, operation, host_port)| {
+            let ports = Vec::from_iter(host_port.map(|host_port| model::container::Port { host_port, ..Default::default() }));
+            let spec = ContainerSpec { name: "k".to_owned(), image: "i".to_owned(), ports, ..ContainerSpec::default() };
+            Command::ContainerCreate(ContainerCreate { id: container, cluster, spec, operation: id(operation), timeout_ms: 50, ..Default::default() })
         }),
         1 => (some(), present(), "[ab]").prop_map(|(container, expected_revision, name)| {
-            Command::ContainerUpdate(ContainerUpdate { id: container, expected_revision, spec: ContainerSpec { name, ..ContainerSpec::default() } })
+            Command::ContainerUpdate(ContainerUpdate { id: container, expected_revision, spec: ContainerSpec { name, ..ContainerSpec::default() }, ..Default::default() })
         }),
         4 => (some(), 3_i32..12, operation()).prop_map(|(container, kind, operation)| {
             Command::ContainerAct(ContainerAct { id: container, kind, operation: id(operation), timeout_ms: 50, command: Some("ls".to_owned()) })

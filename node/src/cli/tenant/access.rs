@@ -1,15 +1,12 @@
 //! The commands of `jeroboam cluster` for kubeconfigs, certificates and rotations.
 
-use std::{
-    io::Write as _,
-    path::{Path, PathBuf},
-};
+use std::path::PathBuf;
 
 use clap::Subcommand;
 use http::Method;
 use serde_json::json;
 
-use super::{Client, change::Wait};
+use super::{Client, change::Wait, kubeconfig, render::inline};
 use crate::{Error, api_client::Request, config};
 
 #[derive(Debug, Subcommand)]
@@ -24,6 +21,9 @@ pub(in crate::cli) enum Access {
         /// Write it to this new file, which only you can read
         #[arg(long)]
         file: Option<PathBuf>,
+        /// Add it to kubectl's kubeconfig, or to --file, as the current context jeroboam-NAME. That file loses its comments
+        #[arg(long)]
+        merge: bool,
     },
     /// Print the certificate of a cluster's CA
     Ca {
@@ -53,13 +53,6 @@ pub(in crate::cli) enum Access {
     },
 }
 
-/// Never replaces a file, which may be the kubeconfig of the user's other clusters.
-fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
-    let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
-    file.write_all(text.as_bytes())?;
-    file.persist_noclobber(path).map(drop).map_err(|error| error.error)
-}
-
 impl Access {
     pub(super) fn run(&self, client: &Client) -> Result<(), Error> {
         let rotate = |collection: &str, cluster: &str, wait: &Wait| {
@@ -67,11 +60,20 @@ impl Access {
             wait.submit(client, &cluster, &Request::new(Method::PATCH, &[collection, &cluster.uuid])?)
         };
         match self {
-            Self::Kubeconfig { cluster, role, file } => {
+            Self::Kubeconfig { cluster, role, file, merge } => {
                 let kubeconfig = client.api.send(&Request::get(&["clusters", cluster, "kubeconfig"])?.query("role", role.as_ref()))?.body;
+                if *merge {
+                    let (file, context) = (
+                        file.clone().map_or_else(kubeconfig::default_path, Ok)?,
+                        format!("jeroboam-{}", inline(&kubeconfig["current-context"])),
+                    );
+                    kubeconfig::merge(&file, &kubeconfig, &context)?;
+                    let text = format!("the current context of {} is now {context}\n", file.display());
+                    return client.output.print(&json!({"file": file.to_string_lossy(), "context": context}), &text);
+                }
                 let text = format!("{kubeconfig:#}\n");
                 let Some(file) = file else { return client.output.print(&kubeconfig, &text) };
-                write_private(file, &text).map_err(Error::system(file.display().to_string()))?;
+                kubeconfig::write_new(file, &text).map_err(Error::system(file.display().to_string()))?;
                 client.output.print(&json!({"file": file.to_string_lossy()}), &format!("wrote {}\n", file.display()))
             }
             Self::Ca { cluster } => client.print_field(&Request::get(&["certificates", cluster])?, "pem"),
@@ -83,22 +85,5 @@ impl Access {
             Self::RotateCa { cluster, wait } => rotate("certificates", cluster, wait),
             Self::RotateCredentials { cluster, wait } => rotate("credentials", cluster, wait),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::{fs, os::unix::fs::MetadataExt as _};
-
-    use super::*;
-
-    #[test]
-    fn a_kubeconfig_is_private_and_replaces_no_file() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("config");
-        write_private(&path, "first").unwrap();
-        assert_eq!(write_private(&path, "second").unwrap_err().kind(), std::io::ErrorKind::AlreadyExists);
-        assert_eq!((fs::read_to_string(&path).unwrap().as_str(), fs::metadata(&path).unwrap().mode() & 0o777), ("first", 0o600));
-        assert_eq!(directory.path().read_dir().unwrap().count(), 1);
     }
 }

@@ -29,11 +29,16 @@ pub(super) struct Connection {
     pub(super) output: Output,
 }
 
-fn parse_url(text: &str) -> Result<String, String> {
+pub(in crate::cli) fn parse_url(text: &str) -> Result<String, String> {
     let is_plain = |url: &reqwest::Url| url.query().is_none() && url.fragment().is_none() && !url.authority().contains('@');
     let url = reqwest::Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https") && is_plain(url));
     let url = url.ok_or("must be a URL such as https://magnum.example.org:9511, without a user or a query")?;
     Ok(url.as_str().trim_end_matches('/').trim_end_matches("/v1").to_owned())
+}
+
+/// Connects as the tenants' commands do, for another command.
+pub(in crate::cli) fn connect(common: &Common, url: &[String]) -> Result<Api, Error> {
+    Ok(Connection { url: url.to_vec(), retry_for: Duration::from_secs(30), output: Output { json: false } }.open(common)?.api)
 }
 
 impl Connection {

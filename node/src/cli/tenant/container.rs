@@ -8,8 +8,11 @@ use super::{
     Client, Resolved,
     change::DEFAULT_TIMEOUT,
     fields::{self, Pair, parse_pair},
+    logs::Logs,
     progress::Progress,
-    render::inline,
+    render::{self, inline},
+    serving::{self, Serving},
+    session::Interaction,
 };
 use crate::{Error, api_client::Request};
 
@@ -40,11 +43,18 @@ pub(in crate::cli) enum Container {
     /// Continue a paused container
     Unpause(Target),
     /// Print a container's output
-    Logs(Target),
+    Logs {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        logs: Logs,
+    },
     /// Run a command in a container, print its output, and exit with its status
     Exec {
         #[command(flatten)]
         target: Target,
+        #[command(flatten)]
+        interaction: Interaction,
         /// The command and its arguments
         #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
         words: Vec<String>,
@@ -79,6 +89,8 @@ pub(in crate::cli) struct Create {
     /// Mount a volume, as in /data,size=5. The fields are size, type, name, id and read_only
     #[arg(long, value_name = "PATH[,FIELD=VALUE…]", value_parser = parse_volume)]
     volume: Vec<Value>,
+    #[command(flatten)]
+    serving: Serving,
     /// The image, and then the command with its arguments [default: the image's command]
     #[arg(required = true, trailing_var_arg = true, value_name = "IMAGE [COMMAND]")]
     words: Vec<String>,
@@ -92,11 +104,12 @@ fn parse_volume(text: &str) -> Result<Value, String> {
 
 impl Create {
     fn send(&self, client: &Client) -> Result<Value, Error> {
-        let body = json!({
+        let mut body = json!({
             "bay_uuid": self.cluster, "name": self.name, "image": self.words.first(), "memory": self.memory,
             "command": fields::command_line(self.words.get(1..).unwrap_or_default())?, "environment": fields::dictionary(&self.env)?,
             "volumes": Some(&self.volume).filter(|volumes| !volumes.is_empty()),
         });
+        self.serving.add_to(&mut body)?;
         Ok(client.api.send(&Request::new(Method::POST, &[CONTAINERS])?.json(body).waits_for_engine())?.body)
     }
 }
@@ -119,7 +132,31 @@ fn act(client: &Client, container: &Value, action: &str, state: &str) -> Result<
         let cluster = client.cluster(&inline(&container["bay_uuid"]))?;
         Progress::new(&client.api, &cluster, DEFAULT_TIMEOUT).of_operation(&inline(&response.body["operation"]))?;
     }
-    client.confirm("container", &resolved, state)
+    if container["ports"].is_null() || client.output.json {
+        return client.confirm("container", &resolved, state);
+    }
+    let addresses = serving::addresses(&client.api.send(&Request::get(&[CONTAINERS, &resolved.uuid])?)?.body);
+    client.confirm(
+        "container",
+        &resolved,
+        &(state.to_owned() + &String::from_iter(addresses.iter().map(|address| format!("\n  {address}")))),
+    )
+}
+
+/// Returns a container as a row of the list.
+fn row(container: &Value) -> Value {
+    let details = [
+        container["health"].as_str().map(str::to_owned),
+        container["replicas"].as_u64().map(|count| format!("{}/{count}", container["running_replicas"])),
+        container["exit_code"].as_i64().map(|code| format!("exit status {code}")),
+    ];
+    let details = Vec::from_iter(details.into_iter().flatten()).join(", ");
+    let mut row = container.clone();
+    row["ports"] = serving::addresses(container).join(" ").into();
+    if !details.is_empty() {
+        row["status"] = format!("{} ({details})", inline(&container["status"])).into();
+    }
+    row
 }
 
 impl Container {
@@ -129,7 +166,9 @@ impl Container {
         match self {
             Self::List { cluster } => {
                 let request = Request::get(&[CONTAINERS])?.query("bay_ident", cluster.as_ref());
-                client.list(&request, CONTAINERS, &["name", "status", "image", "command", "uuid"])
+                let containers = client.api.list(&request, CONTAINERS)?;
+                let rows = Vec::from_iter(containers.iter().map(row));
+                client.output.print(&containers, &render::list(&rows, &["name", "status", "image", "command", "ports", "uuid"]))
             }
             Self::Show(target) => client.show(&target.request()?),
             Self::Run(create) => act(client, &create.send(client)?, "start", "started"),
@@ -139,8 +178,11 @@ impl Container {
             Self::Restart(target) => act_on(target, "reboot", "restarted"),
             Self::Pause(target) => act_on(target, "pause", "paused"),
             Self::Unpause(target) => act_on(target, "unpause", "unpaused"),
-            Self::Logs(target) => client.print_field(&target.at(client, Method::GET, "logs")?, "output"),
-            Self::Exec { target, words } => {
+            Self::Logs { target, logs } => logs.run(client, target.at(client, Method::GET, "logs")?),
+            Self::Exec { target, interaction, words } if interaction.is_requested() => {
+                return interaction.run(client, &client.resolve(&target.request()?)?.uuid, fields::command_line(words)?);
+            }
+            Self::Exec { target, words, .. } => {
                 let body = json!({"command": fields::command_line(words)?});
                 return client.execute(&target.at(client, Method::PUT, "execute")?.json(body));
             }

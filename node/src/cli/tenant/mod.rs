@@ -7,12 +7,16 @@ mod connection;
 mod container;
 mod events;
 mod fields;
+mod kubeconfig;
+mod logs;
 mod names;
 mod nodegroup;
 mod operation;
 mod progress;
 mod raw;
 mod render;
+mod serving;
+mod session;
 mod snapshot;
 mod template;
 mod workload;
@@ -23,6 +27,7 @@ pub(super) use names::complete;
 use serde_json::Value;
 
 use self::connection::Connection;
+pub(super) use self::connection::{connect, parse_url};
 use super::{Common, output::Output};
 use crate::{
     Error,
@@ -141,9 +146,7 @@ impl Client {
     fn execute(&self, request: &Request) -> Result<u8, Error> {
         let result = self.api.send(request)?.body;
         self.output.print(&result, result["output"].as_str().ok_or_else(|| invalid_response("output is missing"))?)?;
-        let code =
-            result["exit_code"].as_i64().ok_or_else(|| Error::Refused("the command has run, but its exit status is unknown".to_owned()))?;
-        Ok(u8::try_from(code).unwrap_or(u8::MAX))
+        exit_status(&result)
     }
 
     /// Sends a request whose response is the object, and says that it is now `state`.
@@ -164,4 +167,11 @@ impl Client {
     fn confirm(&self, noun: &str, object: &Resolved, state: &str) -> Result<(), Error> {
         self.output.print(&serde_json::json!({"uuid": object.uuid}), &format!("{noun} {} is {state}\n", object.name))
     }
+}
+
+/// Returns the exit status in the result of a command.
+fn exit_status(result: &Value) -> Result<u8, Error> {
+    let code =
+        result["exit_code"].as_i64().ok_or_else(|| Error::Refused("the command has run, but its exit status is unknown".to_owned()))?;
+    Ok(u8::try_from(code).unwrap_or(u8::MAX))
 }

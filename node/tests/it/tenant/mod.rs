@@ -1,6 +1,9 @@
-//! The tenants' commands, against members with mock backends.
+//! The tenants' commands, against members with mock backends unless a module says otherwise.
 
+mod encryption;
 mod failover;
+mod registry;
+mod serving;
 
 use std::{fs, path::Path, process::Command};
 
@@ -12,6 +15,15 @@ use crate::{Member, complaint, group::BOOTSTRAP, jeroboam, member::block_on, sai
 
 const TOKENS: &str = "[[token]]\ntoken = \"secret\"\nproject_id = \"demo\"\nuser_id = \"alice\"\nroles = [\"member\"]\n";
 const DOCKER: &str = "template create docker --coe swarm --driver local --image none";
+
+/// Whether the tests that boot containers of this node image are to run. If not, it reports the skip.
+fn has_nodes(image: &str) -> bool {
+    let is_asked = std::env::var_os("JEROBOAM_TEST_NODES").is_some();
+    if !is_asked {
+        println!("SKIPPED: JEROBOAM_TEST_NODES is not set; `make test-full` boots nodes of {image}");
+    }
+    is_asked
+}
 
 /// A tenant without an administrator's rights.
 struct Tenant {

@@ -1,0 +1,131 @@
+//! `GET /v1/containers/{container}/logs`: the output so far, or with `follow` as server-sent events.
+//!
+//! Each event's ID is a position in the engine's log, so a client resumes at any member without losing or repeating a line.
+
+use std::fmt;
+
+use model::{
+    container::serving::MAX_REPLICAS,
+    peer::{LogsRequest, method},
+};
+use prost::Message as _;
+use serde_json::json;
+
+use super::{
+    classic::Output,
+    operations, owner,
+    relay::{self, Relay},
+};
+use crate::{
+    error::Error,
+    rest::{
+        call::Call,
+        reply::{Either, Raw, Reply},
+    },
+    watch::EventStream,
+};
+
+const RULE: &str = "container:logs";
+const NANOSECONDS: u64 = 1_000_000_000;
+
+/// A position in a log. Timestamps may repeat, and those of standard output and standard error may be out of order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Cursor {
+    /// The latest timestamp so far, in Unix nanoseconds.
+    time: u64,
+    /// The number of lines from the first with that timestamp on.
+    lines: u64,
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.time, self.lines)
+    }
+}
+
+impl Cursor {
+    fn parse(text: &str) -> Result<Self, Error> {
+        let parts = text.split_once(':').and_then(|(time, lines)| time.parse().ok().zip(lines.parse().ok()));
+        parts.map(|(time, lines)| Self { time, lines }).ok_or_else(|| Error::invalid("after must be the id of an event of these logs"))
+    }
+}
+
+/// Numbers the lines of a log, and drops those that the client has.
+#[derive(Debug, Default)]
+struct Lines {
+    resumed: Cursor,
+    position: Cursor,
+}
+
+impl Lines {
+    /// Takes a line with the engine's timestamp, and returns it without, unless it is to be dropped.
+    fn accept<'a>(&mut self, line: &'a str) -> Option<&'a str> {
+        let time = |stamp: &str| u64::try_from(stamp.parse::<jiff::Timestamp>().ok()?.as_nanosecond()).ok();
+        let (time, text) = line.split_once(' ').and_then(|(stamp, text)| Some((time(stamp)?, text))).unwrap_or((0, line));
+        self.position =
+            if time > self.position.time { Cursor { time, lines: 1 } } else { Cursor { lines: self.position.lines + 1, ..self.position } };
+        ((self.position.time, self.position.lines) > (self.resumed.time, self.resumed.lines)).then_some(text)
+    }
+}
+
+/// `GET /v1/containers/{container}/logs?tail=&follow=&replica=&after=`
+pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<Raw<EventStream>>>, Error> {
+    call.allow_any(RULE)?;
+    let (tail, follow) = (call.query.number("tail", 0..=u32::MAX)?, call.query.flag("follow")?.unwrap_or(false));
+    let replica = call.query.number("replica", 1..=MAX_REPLICAS)?.map_or(0, |number| number - 1);
+    if !follow && call.query.get("after").is_some() {
+        return Err(Error::invalid("after needs follow=true"));
+    }
+    let reading = call.read().await?;
+    let container = operations::find(call, &*reading.view, call.param(0), RULE)?;
+    if follow || replica > 0 {
+        relay::require_upgrade(&*reading.view)?;
+    }
+    drop(reading);
+    let request = LogsRequest { container: container.id, tail, follow, replica, ..LogsRequest::default() };
+    if !follow {
+        let collected = owner::collect(call, owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?).await?;
+        return match &collected.ended {
+            Some(ended) if ended.reason.is_some() => Err(operations::stream_error(ended)),
+            _ => Reply::json(&Output { output: collected.text() }).map(Either::Left),
+        };
+    }
+
+    let after = call.last_event.as_deref().or_else(|| call.query.get("after")).map(Cursor::parse).transpose()?;
+    let since = after.map(|after| u32::try_from((after.time / NANOSECONDS).saturating_sub(1)).unwrap_or(u32::MAX));
+    let request = LogsRequest { timestamps: true, since, tail: tail.filter(|_| after.is_none()), ..request };
+    let relay = Relay::reserve(call, RULE, &container)?;
+    // Without earlier lines there is no timestamp of the engine to resume from.
+    let now = (tail == Some(0)).then(|| Cursor { time: call.app.handle.platform().wall.now_ms().saturating_mul(1_000_000), lines: 0 });
+    let opening = relay::event("open", after.or(now).map(|cursor| cursor.to_string()), &json!({}));
+    let mut lines = Lines { resumed: after.unwrap_or_default(), ..Lines::default() };
+    let format = move |output: model::peer::Output| {
+        let line = String::from_utf8_lossy(&output.data);
+        let data = json!({"output": lines.accept(&line)?});
+        Some(relay::event("output", Some(lines.position.to_string()), &data))
+    };
+    let output = owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?;
+    relay.respond(output, opening, format).await.map(Either::Right)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn resuming_after_any_line_gives_exactly_the_rest() {
+        let stamped = |(number, time): (usize, u32)| format!("2026-01-01T00:00:00.00000000{time}Z line {number}\n");
+        let log = Vec::from_iter([1, 3, 3, 2, 3, 5, 4, 5, 6].into_iter().enumerate().map(stamped));
+        let read = |resumed| {
+            let mut lines = Lines { resumed, ..Lines::default() };
+            Vec::from_iter(log.iter().filter_map(|line| Some((lines.accept(line)?, lines.position.to_string()))))
+        };
+        let whole = read(Cursor::default());
+        assert_eq!((whole.len(), whole[3].0), (9, "line 3\n"));
+        for (index, (_, id)) in whole.iter().enumerate() {
+            assert_eq!(read(Cursor::parse(id).unwrap()), whole[index + 1..], "{id}");
+        }
+        assert_eq!(Lines::default().accept("no timestamp"), Some("no timestamp"));
+        assert!(["", "1", "1:", "-1:1", "1:2:3"].iter().all(|text| Cursor::parse(text).is_err()));
+    }
+}

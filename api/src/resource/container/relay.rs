@@ -1,0 +1,126 @@
+//! Relays the output of a container from its cluster's owner to a client, as server-sent events.
+//!
+//! The last event is `end` or `error`. A stream that ends without either was interrupted: the owner or this member has stopped, or the
+//! token is no longer accepted. Like a watch, it takes one of the member's permits, and sends comments to keep proxies from closing it.
+
+use std::{convert::Infallible, sync::Arc};
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures::{StreamExt as _, stream};
+use model::{
+    Class, View,
+    container::Container,
+    operation::Kind,
+    peer::{Ended, Output},
+};
+use openstack::Secret;
+use prost::Message as _;
+use raft::ByteStream;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep_until};
+
+use super::fault;
+use crate::{
+    app::Shared,
+    auth::Target,
+    error::Error,
+    rest::{
+        call::Call,
+        guard::limiter::Permit,
+        memory::Charge,
+        reply::{Raw, Reply},
+    },
+    watch::{self, EventStream},
+};
+
+/// One chunk of output, and the event that is made of it.
+const BUFFER_BYTES: usize = 128 << 10;
+
+/// Formats an event. JSON has no raw line break, so output cannot forge one.
+pub(super) fn event(name: &str, id: Option<String>, data: &Value) -> String {
+    format!("{}event: {name}\ndata: {data}\n\n", id.map(|id| format!("id: {id}\n")).unwrap_or_default())
+}
+
+/// Fails with 409 while an older member, which would ignore a part of the request, may be the owner.
+pub(super) fn require_upgrade(view: &(impl View + ?Sized)) -> Result<(), Error> {
+    if model::meta::cluster_version(view)? >= model::version::SERVING {
+        return Ok(());
+    }
+    Err(Error::class(Class::Conflict, "this request needs an upgrade that has not been finalized; ask the operator"))
+}
+
+/// The right to relay one stream.
+pub(super) struct Relay {
+    app: Arc<Shared>,
+    token: Secret,
+    rule: &'static str,
+    /// The container's project, user, ID and name.
+    target: [String; 4],
+    next_check: Instant,
+    _memory: Arc<Charge>,
+    _permit: Permit,
+}
+
+impl Relay {
+    /// Fails with 429 or 503 if the member has no room for it.
+    pub(super) fn reserve(call: &Call<'_>, rule: &'static str, container: &Container) -> Result<Self, Error> {
+        call.memory.grow_to(BUFFER_BYTES)?;
+        Ok(Self {
+            app: Arc::clone(&call.app),
+            token: call.token.clone(),
+            rule,
+            target: [container.project_id.clone(), container.user_id.clone(), container.id.to_string(), container.spec.name.clone()],
+            next_check: Instant::now() + call.app.settings.keep_alive,
+            _memory: Arc::clone(&call.memory),
+            _permit: watch::permit(call)?,
+        })
+    }
+
+    /// Sends `opening`, and then the events that `format` makes of the output.
+    ///
+    /// # Errors
+    /// The engine's error, if the stream begins with one.
+    pub(super) async fn respond(
+        self,
+        mut output: ByteStream<raft::Error>,
+        opening: String,
+        mut format: impl FnMut(Output) -> Option<String> + Send + 'static,
+    ) -> Result<Reply<Raw<EventStream>>, Error> {
+        let first = output.next().await.ok_or_else(|| Error::bad_gateway("the cluster's owner has closed the stream"))?;
+        if let Some(ended) = Output::decode(first.map_err(super::owner::words)?).map_err(Error::internal)?.ended {
+            return Err(fault::of(Kind::ContainerExecute, ended.failure(), ended.reason.as_deref().unwrap_or_default()));
+        }
+        let items = stream::unfold((self, output), |(mut relay, mut output)| async move {
+            let item = relay.next(&mut output).await?;
+            Some((item, (relay, output)))
+        });
+        let events = items.filter_map(move |item| {
+            std::future::ready(match item {
+                None => Some(": alive\n\n".to_owned()),
+                Some(Output { ended: Some(Ended { reason: Some(reason), .. }), .. }) => {
+                    Some(event("error", None, &json!({"message": reason})))
+                }
+                Some(Output { ended: Some(ended), .. }) => Some(event("end", None, &json!({"exit_code": ended.exit_code}))),
+                Some(output) => format(output),
+            })
+        });
+        let body = stream::iter([opening]).chain(events).map(|text| Ok::<_, Infallible>(Bytes::from(text)));
+        Ok(watch::event_stream(Body::from_stream(body)))
+    }
+
+    /// Returns the next message, `Some(None)` after a check of the token, or `None` to end the stream.
+    async fn next(&mut self, output: &mut ByteStream<raft::Error>) -> Option<Option<Output>> {
+        tokio::select! {
+            biased;
+            () = self.app.stopping.cancelled() => return None,
+            () = sleep_until(self.next_check) => {}
+            item = output.next() => return Output::decode(item?.ok()?).ok().map(Some),
+        }
+        self.app = self.app.reloaded().unwrap_or_else(|| Arc::clone(&self.app));
+        self.next_check = Instant::now() + self.app.settings.keep_alive;
+        let caller = self.app.identity.caller(self.token.expose()).await.ok()??;
+        let [project_id, user_id, id, name] = &self.target;
+        self.app.policy.allows(&caller, self.rule, &Target { project_id, user_id, id, name, ..Target::default() }).then_some(None)
+    }
+}

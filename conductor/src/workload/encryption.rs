@@ -1,0 +1,92 @@
+//! Decrypts specs for their engine, and on the leader encrypts those that are stored in plain text.
+
+use std::{sync::Arc, time::Duration};
+
+use model::{
+    Command, Page,
+    cluster_secrets::envelope::{self, Confidential as _, Holder},
+    command::SpecEncrypt,
+    container::{self, Container},
+    record,
+    scope::Scope,
+    tables::{Fault, View},
+    workload::{self, WorkloadKind},
+};
+use secrets::spec;
+use tokio::time::{Instant, sleep};
+
+use crate::{error::TaskError, shared::Shared};
+
+const TICK: Duration = Duration::from_secs(2);
+/// The time until the next scan after a complete one. Only a write that raced with a change of the members can leave plain text since.
+const AFTER_COMPLETE: Duration = Duration::from_secs(24 * 3600);
+const AFTER_INCOMPLETE: Duration = Duration::from_secs(30);
+/// Manifests are large.
+const PAGE: usize = 32;
+const BETWEEN_PAGES: Duration = Duration::from_millis(50);
+
+/// Returns the record with its confidential parts.
+pub(crate) async fn decrypted<H: Holder>(shared: &Shared, holder: &H) -> Result<H, drivers::Error> {
+    let failed = |error: &dyn std::fmt::Display| drivers::Error::Broken(format!("failed to decrypt the spec: {error}"));
+    let mut holder = holder.clone();
+    if holder.spec().envelope().is_none() {
+        return Ok(holder);
+    }
+    // Read again, because the cluster's data key may have been replaced since.
+    let view = shared.view().await.map_err(|error| failed(&error))?;
+    let current = record::get::<H>(&*view, &holder.key()).map_err(|error| failed(&error))?.ok_or_else(|| failed(&"it has been deleted"))?;
+    spec::decrypt(&*view, shared.settings.keyring.as_ref(), current).map_err(|error| failed(&error))
+}
+
+/// Scans all specs whenever this member becomes the leader or encryption becomes possible. Runs forever.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let mut due = Instant::now();
+    loop {
+        sleep(TICK).await;
+        if !is_in_charge(&shared).await.unwrap_or(false) {
+            due = Instant::now();
+        } else if due <= Instant::now() {
+            let is_complete = scan(&shared).await.inspect_err(|error| tracing::debug!(%error, "failed to scan for specs in plain text"));
+            due = Instant::now() + if is_complete.unwrap_or(false) { AFTER_COMPLETE } else { AFTER_INCOMPLETE };
+        }
+    }
+}
+
+async fn is_in_charge(shared: &Shared) -> Result<bool, TaskError> {
+    Ok(shared.leads() && shared.settings.keyring.is_some() && envelope::is_enabled(&*shared.view().await?)?)
+}
+
+/// Returns whether no plain text is left.
+async fn scan(shared: &Shared) -> Result<bool, TaskError> {
+    let mut is_complete = scan_list::<Container>(shared, |view, page| container::query::list(view, Scope::All, page)).await?;
+    for kind in WorkloadKind::ALL {
+        is_complete &= scan_list(shared, |view, page| workload::query::list(view, kind, Scope::All, page)).await?;
+    }
+    Ok(is_complete)
+}
+
+async fn scan_list<H: Holder>(shared: &Shared, list: impl Fn(&dyn View, &Page) -> Result<Vec<H>, Fault>) -> Result<bool, TaskError> {
+    let (mut page, mut is_complete) = (Page::first(PAGE), true);
+    while shared.leads() {
+        let holders = list(&*shared.view().await?, &page)?;
+        let Some((_, serial, _)) = holders.last().map(Holder::place) else { return Ok(is_complete) };
+        page.after = Some(serial);
+        for mut holder in holders {
+            if holder.spec().has_plaintext() {
+                is_complete &= encrypt(shared, holder).await?;
+            }
+        }
+        sleep(BETWEEN_PAGES).await;
+    }
+    Ok(false)
+}
+
+/// Returns whether the spec is encrypted now. It is not if it has changed meanwhile.
+async fn encrypt<H: Holder>(shared: &Shared, mut holder: H) -> Result<bool, TaskError> {
+    let ((cluster, _, expected_revision), object) = (holder.place(), holder.key());
+    let keys = spec::data_key(&*shared.view().await?, shared.settings.keyring.as_ref(), cluster);
+    let data_key = keys.and_then(|(key, data_key)| spec::encrypt(&key, &object, holder.spec()).map(|()| data_key));
+    let data_key = data_key.inspect_err(|error| tracing::warn!(%cluster, %error, "failed to encrypt a stored spec"));
+    let (Ok(data_key), Some(envelope)) = (data_key, holder.spec().envelope().take()) else { return Ok(false) };
+    Ok(shared.write(Command::SpecEncrypt(SpecEncrypt { object, expected_revision, data_key, envelope })).await?.is_ok())
+}
