@@ -73,7 +73,7 @@ fn select<'a>(template: &'a TemplateSpec, settings: &'a Settings, announced: &[S
         magnum => {
             let defaults = || settings.catalog.iter().filter(|driver| driver.coes().contains(&coe) && driver.is_default_for(coe));
             let on_members = || defaults().filter(|driver| is_announced(driver.name()));
-            let usable = on_members().find(|driver| enabled(driver.name(), settings).and(check_version(**driver, cluster_version)).is_ok());
+            let usable = on_members().find(|driver| is_usable(**driver, settings, cluster_version));
             let names = Vec::from_iter(defaults().map(|driver| driver.name()));
             if names.len() > 1 && on_members().next().is_none() {
                 return Err(not_on_any_member(&names.join(" or "), coe));
@@ -104,7 +104,11 @@ pub(crate) fn usable<'a>(
     let (announced, version) = (announced(view)?, model::meta::cluster_version(view)?);
     let is_announced = move |driver: &&dyn Capabilities| announced.iter().any(|name| name == driver.name());
     let on_members = settings.catalog.iter().copied().filter(is_announced);
-    Ok(on_members.filter(move |driver| enabled(driver.name(), settings).and(check_version(*driver, version)).is_ok()))
+    Ok(on_members.filter(move |driver| is_usable(*driver, settings, version)))
+}
+
+fn is_usable(driver: &dyn Capabilities, settings: &Settings, cluster_version: u32) -> bool {
+    enabled(driver.name(), settings).and(check_version(driver, cluster_version)).is_ok()
 }
 
 /// A driver may need commands that are written only after the upgrade is finalized.

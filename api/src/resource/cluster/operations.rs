@@ -17,6 +17,7 @@ use model::{
     template::{self, Template},
 };
 use raft::Reading;
+use raft::handle::SharedView;
 use uuid::Uuid;
 
 use super::{admission, change, driver, filter::ListFilter, obstacles, plan::Preview, privileged, trust, versions};
@@ -175,14 +176,20 @@ pub(crate) fn allow(call: &Call<'_>, rule: &str, cluster: &Cluster) -> Result<()
     call.allow_to(rule, (&cluster.project_id, &cluster.user_id), cluster.id.uuid(), &cluster.wanted.name)
 }
 
-/// Returns a cluster by id or name.
-pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<ClusterDetails, Error> {
+/// Returns a cluster that the caller may see, by id or name, and the view that it is from.
+pub(crate) async fn readable(call: &Call<'_>, name: &str) -> Result<(Cluster, SharedView), Error> {
     call.allow_any("cluster:get")?;
     let scope = call.admin_scope("cluster:get_one_all_projects")?;
-    let reading = call.read().await?;
-    let cluster = require_one(query::find(&*reading.view, ident(name), scope)?, NOUN, name)?;
+    let view = call.read().await?.view;
+    let cluster = require_one(query::find(&*view, ident(name), scope)?, NOUN, name)?;
     allow(call, "cluster:get", &cluster)?;
-    Ok(ClusterDetails::of(&*reading.view, cluster)?)
+    Ok((cluster, view))
+}
+
+/// Returns a cluster by id or name.
+pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<ClusterDetails, Error> {
+    let (cluster, view) = readable(call, name).await?;
+    Ok(ClusterDetails::of(&*view, cluster)?)
 }
 
 /// Creates a cluster. `missing` is the error class for an unknown template; a cluster deleted since the first attempt is always 404.

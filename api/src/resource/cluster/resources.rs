@@ -1,16 +1,13 @@
 //! `GET /v1/clusters/{cluster}/resources`: a cluster's cloud resources, and the progress of each node. Not part of Magnum's API.
 
-use model::{cluster::query, ledger};
+use model::ledger;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{driver, operations::allow};
+use super::{driver, operations::readable};
 use crate::{
     error::Error,
-    rest::{
-        call::{Call, ident, require_one},
-        reply::Reply,
-    },
+    rest::{call::Call, reply::Reply},
 };
 
 /// The ledger of a cluster, as its owner has last written it.
@@ -47,14 +44,10 @@ struct NodeProgress {
 
 /// Shows the ledger to those who may see the cluster. It makes no call to the cloud.
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<ClusterResources>, Error> {
-    call.allow_any("cluster:get")?;
-    let scope = call.admin_scope("cluster:get_one_all_projects")?;
-    let (reading, name) = (call.read().await?, call.param(0));
-    let cluster = require_one(query::find(&*reading.view, ident(name), scope)?, "cluster", name)?;
-    allow(call, "cluster:get", &cluster)?;
+    let (cluster, view) = readable(call, call.param(0)).await?;
     let driver =
         driver::capabilities(call, &cluster.driver).ok_or_else(|| Error::invalid("this member does not know the cluster's driver"))?;
-    let inventory = driver.inventory(&ledger::rows(&*reading.view, cluster.id, "")?).map_err(Error::invalid)?;
+    let inventory = driver.inventory(&ledger::rows(&*view, cluster.id, "")?).map_err(Error::invalid)?;
     let resource = |ledger::Resource { kind, role, id, state, is_borrowed }| CloudResource { kind, role, id, state, borrowed: is_borrowed };
     let node = |ledger::NodeProgress { name, group, stage, reason }| NodeProgress { name, nodegroup: group, stage, reason };
     Reply::json(&ClusterResources {
