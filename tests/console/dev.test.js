@@ -55,16 +55,54 @@ async function assertLayout(page) {
   assert.deepEqual([overflowing, await page.locator('img:not(.brand img)').count(), await page.evaluate(() => 'injected' in window)], [0, 0, false]);
 }
 
+/**
+ * Types into the container's shell, with the keyboard alone.
+ * @param {Page} page
+ */
+async function useTerminal(page) {
+  const screen = page.getByRole('group', { name: 'Terminal output' });
+  /** @type {(line: string, expected: string | RegExp) => Promise<void>} */
+  const run = async (line, expected) => {
+    await page.keyboard.type(`${line}\n`);
+    await screen.filter({ hasText: expected }).waitFor();
+  };
+  await button(page, 'Open terminal').press('Enter');
+  await screen.getByText('~ #').waitFor();
+  await page.keyboard.type('echo $((6 * 7))x');
+  await page.keyboard.press('Backspace');
+  await run('é', '42é');
+  await run('clear; echo "$TEXT" | tr -d " "', '<img');
+  assert.doesNotMatch(await screen.locator('span').last().innerText(), /42é/);
+  await run('stty size', (page.viewportSize()?.width ?? 0) < 500 ? /24 [34]\d\b/ : /24 1\d\d\b/);
+  await run('echo sleeping $((1 + 1)); sleep 600', 'sleeping 2');
+  await page.keyboard.press('Control+c');
+  await run('vi /tmp/file', '- /tmp/file');
+  await page.keyboard.type('ifrom vi');
+  await screen.filter({ hasText: 'from vi' }).waitFor();
+  await page.keyboard.press('Escape');
+  await screen.filter({ hasText: '- /tmp/file [Modified]' }).waitFor();
+  await run(':wq', '~ #');
+  await run('tr a-z A-Z </tmp/file', 'FROM VI');
+  await assertLayout(page);
+  await page.keyboard.press('Shift+Tab');
+  assert.equal(await page.locator('textarea:focus').count(), 0);
+  await screen.click();
+  await page.keyboard.type('exit 3\n');
+  await page.getByText('The shell has ended with exit status 3.').waitFor();
+}
+
 for (const width of [1280, 375]) {
-  test(`a template, a cluster and a container with its logs and commands, at ${width} px`, async (t) => {
+  test(`a template, a cluster and a container with its logs, a terminal and commands, at ${width} px`, async (t) => {
     const { api, token } = await startServer(t);
     const page = await openConsole(t, browser, api, width);
     /** @param {string} name */
     const follow = (name) => page.getByRole('link', { name, exact: true }).click();
     await logIn(page, token);
     await follow('Templates');
-    await button(page, 'Delete local-docker').click();
-    await confirm(page, 'Delete');
+    for (const name of ['local-docker', 'local-kubernetes']) {
+      await button(page, `Delete ${name}`).click();
+      await confirm(page, 'Delete');
+    }
     await page.getByText('No templates yet').waitFor();
 
     await follow('Clusters');
@@ -88,9 +126,12 @@ for (const width of [1280, 375]) {
     // A Docker Engine has one node, whatever is requested.
     assert.deepEqual(await page.getByRole('main').getByRole('button').allTextContents(), ['Delete', 'Run container']);
     await button(page, 'Run container').click();
-    await submit(page, { Environment: `TEXT=${MARKUP}`, Name: 'hello', Image: setting('BUSYBOX'), Command: 'sh -c \'trap exit TERM; echo "$TEXT"; sleep 600 & wait\'' });
+    await submit(page, { Environment: `TEXT=${MARKUP}`, Name: 'hello', Image: setting('BUSYBOX'), Ports: '80', Command: 'sh -c \'trap exit TERM; echo "$TEXT"; httpd -h /etc; sleep 600 & wait\'' });
     await statusIs(page, 'Running');
     await region(page, 'Logs').getByText(MARKUP).waitFor();
+    const address = (await page.getByText(/^127.* → 80\/tcp$/).innerText()).split(' ')[0];
+    assert.match(await (await fetch(`http://${address}/passwd`)).text(), /^root:/);
+    await useTerminal(page);
     await submit(page, { Command: 'sh -c \'echo "ran $TEXT"; exit 3\'' });
     await page.getByRole('log').getByText(`ran ${MARKUP}\n[exit status 3]`).waitFor();
     await assertLayout(page);

@@ -1,21 +1,14 @@
 //! The actions that can succeed on a cluster, so that the console offers no others. The API still checks every request.
 
-use model::{
-    cluster::{Status, query},
-    driver::Subject,
-    nodegroup, template,
-};
+use model::{cluster::Status, driver::Subject, nodegroup, template};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::require_enabled;
 use crate::{
     error::Error,
-    resource::cluster::{driver, operations::allow},
-    rest::{
-        call::{Call, ident, require_one},
-        reply::Reply,
-    },
+    resource::cluster::{driver, operations::readable},
+    rest::{call::Call, reply::Reply},
 };
 
 /// Each flag considers the driver and the cluster's status, but not the policy.
@@ -28,6 +21,7 @@ pub(crate) struct Features {
     has_kubeconfig: bool,
     has_short_lived_credentials: bool,
     has_snapshots: bool,
+    can_take_snapshot: bool,
     can_resize: bool,
     can_upgrade: bool,
     /// Whether flavors, labels and the number of masters can be changed.
@@ -38,11 +32,7 @@ pub(crate) struct Features {
 /// `GET /console/clusters/{cluster}`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
     require_enabled(call)?;
-    call.allow_any("cluster:get")?;
-    let scope = call.admin_scope("cluster:get_one_all_projects")?;
-    let (view, name) = (call.read().await?.view, call.param(0));
-    let cluster = require_one(query::find(&*view, ident(name), scope)?, "cluster", name)?;
-    allow(call, "cluster:get", &cluster)?;
+    let (cluster, view) = readable(call, call.param(0)).await?;
     let template = template::query::by_id(&*view, cluster.template_id)?.unwrap_or_default().spec;
     let (driver, subject) = (driver::capabilities(call, &cluster.driver), Subject { cluster: &cluster.wanted, template: &template });
     let (is_changeable, is_kubernetes) = (cluster.status().changeable(), cluster.coe == "kubernetes");
@@ -51,11 +41,13 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
     let has_own_nodes = driver.is_some_and(|driver| driver.creates_servers() || driver.has_privileged_nodes(&cluster.coe));
     let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(&*view, cluster.id)?).masters;
     let is_maintained = driver::maintains_clusters(call, &cluster.driver);
+    let has_snapshots = is_maintained && call.app.settings.snapshots;
     Reply::json(&Features {
         has_own_nodes,
         has_kubeconfig: is_kubernetes && driver.is_some_and(|driver| driver.check_kubeconfig().is_ok()),
         has_short_lived_credentials: is_maintained,
-        has_snapshots: is_maintained && call.app.settings.snapshots,
+        has_snapshots,
+        can_take_snapshot: has_snapshots && is_running,
         can_resize: has_own_nodes && is_running,
         can_upgrade: has_own_nodes && is_changeable && driver.is_some_and(|driver| driver.check_upgrade(subject, masters).is_ok()),
         can_change: is_maintained && is_changeable,

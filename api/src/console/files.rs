@@ -46,8 +46,10 @@ const ASSETS: &[(&str, &str)] = embed![
     "ownership-map.js",
     "plan.js",
     "quotas.js",
+    "screen.js",
     "snapshots.js",
     "templates.js",
+    "terminal.js",
     "widgets.js",
 ];
 

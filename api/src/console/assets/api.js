@@ -8,10 +8,12 @@
  *   user_id: string, api_address: string | null, coe_version: string | null, labels: Record<string, string>, created_at: string,
  *   flavor_id: string | null, master_flavor_id: string | null}} Cluster
  * @typedef {{driver: string, coe: string} & Record<`has_${'own_nodes' | 'kubeconfig' | 'short_lived_credentials' | 'snapshots'}` |
- *   `can_${'resize' | 'upgrade' | 'change' | 'run_containers'}`, boolean>} Features
+ *   `can_${'resize' | 'upgrade' | 'change' | 'run_containers' | 'take_snapshot'}`, boolean>} Features
  * @typedef {{uuid: string, name: string | null, address: string | null, nodegroup: string | null, role: string, ready: boolean}} ClusterNode
  * @typedef {{uuid: string, name: string | null, image: string, command: string | null, status: string, memory: string | null,
- *   environment: Record<string, string> | null, created_at: string}} Container
+ *   environment: Record<string, string> | null, created_at: string, status_reason?: string, exit_code?: number, health?: string,
+ *   replicas?: number, running_replicas?: number, restart_policy?: string,
+ *   ports?: {container_port: number, host_port: number, protocol: string, addresses: string[]}[]}} Container
  * @typedef {{uuid: string, name: string, coe: string, image_id: string, public: boolean, project_id: string, labels: Record<string, string>} &
  *   Record<'driver' | 'flavor_id' | 'master_flavor_id' | 'keypair_id' | 'external_network_id', string | null>} Template
  * @typedef {{uuid: string, name: string, role: string, node_count: number, min_node_count: number, max_node_count: number | null,

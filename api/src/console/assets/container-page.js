@@ -1,18 +1,21 @@
-// One container: its details and actions, its logs, and a form that runs commands in it.
+// One container: its details and actions, its logs, a terminal, and a form that runs single commands.
 
 import { ENGINE_TIMEOUT_MS, createWriter, request } from './api.js';
 import { readContainer } from './classic.js';
+import { portList } from './containers.js';
 import { accepted, openConfirmDialog, requestForm } from './dialog.js';
 import { h } from './dom.js';
 import { dateTime, errorText } from './format.js';
 import { textField } from './inputs.js';
 import { keepFresh } from './live.js';
+import { terminalCard } from './terminal.js';
 import { button, card, chips, clusterHref, detailCard, emptyState, statusBadge, toast } from './widgets.js';
 
 /** @import { Features, Reader, Session } from './api.js' */
 /** @typedef {{container: ReturnType<typeof readContainer>, features: Features | null, logs: {output?: string, problem?: string} | null}} ContainerData */
 
 const LOG_POLL_MS = 3000;
+const LOG_LINES = 500;
 const OUTPUT_MAX = 100_000;
 const COMMANDS_MAX = 50;
 
@@ -29,14 +32,15 @@ const ACTIONS = [
  * @param {Reader} reader
  * @param {string} uuid
  * @param {Session['allowed']} allowed
+ * @param {Features | null} known those of an earlier load; only the COE is used, which never changes
  * @returns {Promise<ContainerData>}
  */
-async function load(reader, uuid, allowed) {
+async function load(reader, uuid, allowed, known) {
   const container = readContainer(await reader.get(`v1/containers/${uuid}`));
   /** @type {Features | null} */
-  const features = await reader.getIfAllowed(`console/clusters/${container.cluster}`);
+  const features = known ?? await reader.getIfAllowed(`console/clusters/${container.cluster}`);
   // Not through the reader: an unreachable engine says nothing about the quorum, and must not hide the rest of the page.
-  const logs = () => request('GET', `v1/containers/${uuid}/logs`, { signal: reader.signal }).catch((error) => ({ problem: errorText(error) }));
+  const logs = () => request('GET', `v1/containers/${uuid}/logs?tail=${LOG_LINES}`, { signal: reader.signal }).catch((error) => ({ problem: errorText(error) }));
   return { container, features, logs: allowed['container:logs'] && features?.coe !== 'mesos' ? await logs() : null };
 }
 
@@ -79,6 +83,12 @@ function view({ container, features, logs }, allowed, write) {
       ['Image', h('code', {}, container.image)],
       ['Command', container.command && h('code', {}, container.command)],
       ['Memory', container.memory],
+      ['Reason', container.status_reason],
+      ['Exit status', container.exit_code?.toString()],
+      ['Health', container.health],
+      ['Replicas', container.replicas && `${container.running_replicas} of ${container.replicas} running`],
+      ['Ports', container.ports && portList(container)],
+      ['Restart policy', container.restart_policy],
       ['Created', dateTime(container.created_at)],
       ['ID', h('code', {}, container.uuid)],
       ['Environment', chips(container.environment)],
@@ -111,11 +121,15 @@ function commandCard(uuid) {
 export function containerPage(uuid, { allowed }, signal) {
   const [content, commands, write] = [h('div', { class: 'stack' }), commandCard(uuid), createWriter(ENGINE_TIMEOUT_MS)];
   // Outside the refreshed content, which would lose the user's input.
-  commands.hidden = true;
+  const terminal = terminalCard(uuid, signal);
+  terminal.hidden = commands.hidden = true;
+  /** @type {Features | null} */
+  let features = null;
   void keepFresh(content, signal, {
     async load(reader) {
-      const data = await load(reader, uuid, allowed);
-      commands.hidden = !(allowed['container:execute'] && data.container.status === 'Running' && data.features?.coe !== 'mesos');
+      const data = await load(reader, uuid, allowed, features);
+      features = data.features;
+      terminal.hidden = commands.hidden = !(allowed['container:execute'] && data.container.status === 'Running' && data.features?.coe !== 'mesos');
       document.title = `${data.container.name} · Jeroboam`;
       return data;
     },
@@ -124,5 +138,5 @@ export function containerPage(uuid, { allowed }, signal) {
     intervalMs: LOG_POLL_MS,
     missing: emptyState('No such container', 'It has been deleted, or it belongs to another project.'),
   });
-  return { content: [content, commands] };
+  return { content: [content, terminal, commands] };
 }

@@ -6,7 +6,7 @@ import { accepted, openDialog } from './dialog.js';
 import { h } from './dom.js';
 import { errorText } from './format.js';
 import { given, pairsField, parsePairs, textField } from './inputs.js';
-import { button, listCard, statusBadge, table, toast } from './widgets.js';
+import { button, field, listCard, statusBadge, table, toast } from './widgets.js';
 
 /** @import { Cluster, Container, Features, Session } from './api.js' */
 
@@ -17,8 +17,41 @@ function containerHref(uuid) {
   return `#/containers/${encodeURIComponent(uuid)}`;
 }
 
-/** @param {Cluster} cluster */
-function openRunDialog(cluster) {
+/**
+ * Shows the addresses at which a container's ports are published. They are text, because the protocol behind them is unknown.
+ * @param {Container} container
+ */
+export function portList({ ports = [] }) {
+  return h('div', {}, ports.flatMap(({ container_port, host_port, protocol, addresses }) =>
+    (addresses.length > 0 ? addresses : [host_port]).map((address) => h('code', { class: 'chip' }, `${address} → ${container_port}/${protocol}`))));
+}
+
+/** @param {string} text */
+function parsePorts(text) {
+  return text.split(/[\s,]+/).filter(Boolean).map((port) => {
+    const [, host_port, container_port, protocol] = /^(?:(\d+):)?(\d+)(?:\/(tcp|udp))?$/.exec(port) ?? [];
+    if (!container_port) throw new Error(`The port “${port}” must have a form such as 80, 30080:80 or 53/udp`);
+    return { container_port, host_port, protocol };
+  });
+}
+
+function servingFields() {
+  const policies = [['no', 'Never'], ['on-failure', 'After a failure'], ['always', 'Always']];
+  return [
+    textField('Ports', 'ports', {}, 'Optional. Such as 80, 30080:80 or 53/udp. Without a host port, a free one is assigned.'),
+    field('Restart', h('select', { name: 'restart_policy' }, policies.map(([value, label]) => h('option', { value }, label)))),
+    textField('Replicas', 'replicas', { type: 'number', min: 1, max: 32, placeholder: 1 }),
+    textField('Health check', 'check', {}, 'Optional. A program with arguments that exits with 0 while the container is healthy.'),
+    textField('Registry user', 'username', {}, 'Optional. For a registry that needs a login.'),
+    textField('Registry password', 'password', { type: 'password', autocomplete: 'new-password' }),
+  ];
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {Features} features
+ */
+function openRunDialog(cluster, features) {
   const write = createWriter(ENGINE_TIMEOUT_MS);
   openDialog({
     title: 'Run container',
@@ -29,9 +62,14 @@ function openRunDialog(cluster) {
       textField('Command', 'command', {}, 'Optional. Words are quoted as in a shell.'),
       textField('Memory', 'memory', {}, 'Optional. A limit such as 64m.'),
       pairsField('Environment', 'environment', 'Optional. One key=value per line.'),
+      ...(features.coe === 'mesos' ? [] : servingFields()),
     ],
-    async submit({ environment, ...values }) {
-      const { uuid } = await write('POST', 'v1/containers', { ...given(values), ...inCluster(cluster.uuid), environment: parsePairs(environment) });
+    async submit({ environment, ports = '', check = '', username = '', password = '', ...values }) {
+      const { uuid } = await write('POST', 'v1/containers', {
+        ...given(values), ...inCluster(cluster.uuid), environment: parsePairs(environment), ports: parsePorts(ports),
+        ...(check.trim() && { health_check: { command: check } }),
+        ...((username || password) && { registry: { username: username.trim(), password } }),
+      });
       // The container exists now, so its own page is the place to try again.
       location.hash = containerHref(uuid);
       write('PUT', `v1/containers/${uuid}/start`).then(() => accepted(`Started ${values.name}.`), (error) => toast(errorText(error), 'bad'));
@@ -45,12 +83,13 @@ function openRunDialog(cluster) {
  */
 export function containerCard({ cluster, features, containers }, allowed) {
   const canRun = allowed['container:create'] && allowed['container:start'] && features.can_run_containers;
-  return listCard('Containers', containers, canRun && button('Run container', () => openRunDialog(cluster)), (all) => [
+  return listCard('Containers', containers, canRun && button('Run container', () => openRunDialog(cluster, features)), (all) => [
     table(all, (container) => container.uuid, [
       ['Name', ({ uuid, name }) => h('a', { class: 'name', href: containerHref(uuid) }, name || uuid)],
       ['Status', (container) => statusBadge(container.status)],
       ['Image', (container) => h('code', {}, container.image)],
       ['Command', (container) => container.command && h('code', {}, container.command)],
+      ['Ports', (container) => container.ports && portList(container)],
     ]),
     all.length === CONTAINERS_MAX && h('p', { class: 'none' }, `Only the newest ${CONTAINERS_MAX} are shown.`),
   ]);

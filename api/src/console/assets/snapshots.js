@@ -39,7 +39,7 @@ export function snapshotCard({ cluster, features, snapshots }, allowed) {
       allowed['snapshot:delete'] && ['READY', 'FAILED'].includes(snapshot.status) && button('Delete', remove, { of, style: 'caution' }));
   }
   const take = () => openConfirmDialog({ title: 'Take snapshot', action: 'Take', text: 'It holds all Kubernetes objects, but not the contents of volumes.', method: 'POST', path });
-  const canTake = allowed['snapshot:create'] && features.can_resize && !snapshots?.some((snapshot) => snapshot.status === 'CREATING');
+  const canTake = allowed['snapshot:create'] && features.can_take_snapshot && !snapshots?.some((snapshot) => snapshot.status === 'CREATING');
   return listCard('Snapshots', snapshots, canTake && button('Take snapshot', take), (all) => table(all, (snapshot) => snapshot.uuid, [
     ['Taken', (snapshot) => h('time', {}, dateTime(snapshot.created_at))],
     ['Trigger', (snapshot) => words(snapshot.trigger)],
