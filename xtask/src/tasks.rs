@@ -41,8 +41,20 @@ enum Need {
 use Need::{Compilers, Docker, Packages};
 
 /// The programs that Rust tests and chaos campaigns run.
-const TOOLS: Need =
-    Packages(&["e2fsprogs", "faketime", "haproxy", "iproute2", "iptables", "jq", "openssl", "perl", "procps", "python3", "systemd"]);
+const TOOLS: Need = Packages(&[
+    "docker-registry",
+    "e2fsprogs",
+    "faketime",
+    "haproxy",
+    "iproute2",
+    "iptables",
+    "jq",
+    "openssl",
+    "perl",
+    "procps",
+    "python3",
+    "systemd",
+]);
 const DPKG: Need = Packages(&["dpkg-dev"]);
 const NODES: Need = Packages(&["containernetworking-plugins", "iproute2", "jq", "openssl", "python3", "systemd"]);
 
@@ -117,7 +129,7 @@ const TASKS: &[Task] = &[
         needs: &[Compilers], run: |_| cargo::build_faulty() },
     Task { usage: "build-previous [COMMIT]", duration: "", summary: "builds the member of a commit, by default a3c8d5e, and prints its path",
         needs: &[Compilers], run: |arguments| cargo::previous(optional(arguments)?.unwrap_or("a3c8d5e")).map(|path| println!("{path}")) },
-    Task { usage: "node-image swarm [--rebuild] | kubernetes [DIRECTORY]", duration: "", summary: "builds a node image for the driver local",
+    Task { usage: "node-image swarm [--rebuild] | kubernetes [DIRECTORY] | kind", duration: "", summary: "builds a node image for the driver local",
         needs: &[Packages(&["ca-certificates"]), Docker], run: node_image },
     Task { usage: "config-reference", duration: "", summary: "generates docs/reference/configuration.md",
         needs: &[], run: |_| docs::write_reference() },
@@ -187,6 +199,7 @@ fn test_install(arguments: &[&str]) -> Result<()> {
 fn node_image(arguments: &[&str]) -> Result<()> {
     match arguments {
         ["swarm"] | ["swarm", "--rebuild"] => node_image::swarm(arguments.len() > 1).map(|()| println!("{}", node_image::SWARM)),
+        ["kind"] => machines::kind_image::build().map(|()| println!("{}", machines::kind_image::NAME)),
         ["kubernetes", rest @ ..] => node_image::kubernetes(optional(rest)?).map(|()| println!("{}", node_image::KUBERNETES)),
         _ => Err(Usage.into()),
     }

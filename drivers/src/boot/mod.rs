@@ -1,7 +1,7 @@
 //! Boot scripts for nodes, one per COE and role, concatenated from the parts in this directory. They also handle CA rotation.
 //!
 //! A provisioner appends the node's settings and files (`take`, `hold`) and the line `up "$@"`. Nova servers and local containers run the
-//! same scripts except for [`CONTAINER`], so testing one covers most of the other.
+//! same scripts except for [`CONTAINER`] or [`KIND`], so testing one covers most of the other.
 //!
 //! The image must contain the programs, and a node reports any that are missing. Kubernetes has two kinds of images: those with kubeadm,
 //! and those with the control plane as host programs. [`kubeadm_or_host_programs`] lets the node choose.
@@ -25,6 +25,9 @@ const ENGINE: &[&str] = &[COMMON, AUTHORITIES, DOOR, DOCKER, include_str!("engin
 
 /// Appended to a [`KUBERNETES`] script if the node is a container.
 pub(crate) const CONTAINER: &str = concat!(include_str!("confine.sh"), include_str!("container.sh"));
+
+/// Appended to a [`kubeadm`] script if the node is a container of one of kind's images.
+pub(crate) const KIND: &str = concat!(include_str!("confine.sh"), include_str!("kind.sh"));
 
 /// The script parts of one COE, in order.
 #[derive(Debug)]
@@ -56,6 +59,11 @@ pub(crate) const SWARM_MODE: Scripts = Scripts {
     master: &[COMMON, AUTHORITIES, DOOR, DOCKER, JOIN, include_str!("swarm-master.sh")],
     minion: &[COMMON, AUTHORITIES, DOOR, DOCKER, JOIN, include_str!("swarm-minion.sh")],
 };
+
+/// Returns the script of a master or a worker of an image with kubeadm.
+pub(crate) fn kubeadm(is_master: bool) -> String {
+    [COMMON, AUTHORITIES].concat() + &if is_master { KUBEADM.master } else { KUBEADM.minion }.concat()
+}
 
 /// Returns the master's and the worker's script for both kinds of Kubernetes images.
 pub(crate) fn kubeadm_or_host_programs() -> [String; 2] {

@@ -12,7 +12,10 @@ use model::cluster_secrets::Purpose;
 use secrets::Secret;
 use serde_json::{Map, Value};
 
-use super::machines::{Group, Machine};
+use super::{
+    images::Layout,
+    machines::{Group, Machine},
+};
 use crate::{
     boot::{self, rotation},
     desired::DesiredCluster,
@@ -29,6 +32,9 @@ const SCRIPT: &str = "/etc/jeroboam/boot";
 const MAX_CHUNKS: usize = 8;
 /// Script settings that do not apply on a single host.
 const UNUSED_SETTINGS: [&str; 8] = ["BALANCER", "BALANCER_OUTSIDE", "OUTSIDE", "VOLUME", "DISCOVERY_URL", "LABELS", "TAINTS", "SIGNAL_URL"];
+/// Those that only the scripts for kubeadm have.
+const UNUSED_KUBEADM_SETTINGS: [&str; 7] =
+    ["REGISTRY", "INSECURE_REGISTRY", "KEYSTONE_AUTH", "KUBELET_ARGS", "API_ARGS", "CONTROLLER_ARGS", "SCHEDULER_ARGS"];
 
 /// Returns the URL of a master's API server.
 pub(super) fn endpoint(address: &str) -> String {
@@ -47,35 +53,54 @@ fn validate(desired: &DesiredCluster) -> Result<(), Error> {
 }
 
 /// Returns a new node's boot script, or `None` if the node must wait for the master.
-pub(super) async fn script(client: &Client, desired: &DesiredCluster, group: Group, existing: &[Machine]) -> Result<Option<String>, Error> {
+pub(super) async fn script(
+    client: &Client,
+    desired: &DesiredCluster,
+    (group, layout): (Group, Layout),
+    existing: &[Machine],
+) -> Result<Option<String>, Error> {
     if group == Group::Master {
-        return master_script(desired).await.map(Some);
+        return master_script(desired, layout).await.map(Some);
     }
     let Some(master) = master(existing) else { return Ok(None) };
     let Some(token) = call_script(client, master, &["join_token"], "").await? else { return Ok(None) };
     let trusted = desired.authorities.in_use().trusted(Purpose::Cluster);
-    Ok(Some(boot_script(desired, boot::KUBERNETES.minion, &token, &[("ca.crt", &trusted)])))
+    Ok(Some(boot_script(desired, (group, layout), &token, &[("ca.crt", &trusted)])))
 }
 
-async fn master_script(desired: &DesiredCluster) -> Result<String, Error> {
+async fn master_script(desired: &DesiredCluster, layout: Layout) -> Result<String, Error> {
     validate(desired)?;
     let authority = desired.authorities.open(Purpose::Cluster).await?;
     let token = Secret::password().map_err(|error| Error::Broken(error.to_string()))?;
-    let (key, accounts) = (authority.key(), PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?);
-    let files = [("ca.crt", authority.certificate_pem()), ("ca.key", key.pem()), ("accounts.key", accounts.pem())];
-    Ok(boot_script(desired, boot::KUBERNETES.master, token.text().unwrap_or_default(), &files))
+    let generate = || PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()));
+    let (accounts, etcd, front_proxy) = (generate()?, generate()?, generate()?);
+    let key = authority.key();
+    let mut files = vec![("ca.crt", authority.certificate_pem()), ("ca.key", key.pem()), ("accounts.key", accounts.pem())];
+    if layout == Layout::Kind {
+        files.extend([("etcd.key", etcd.pem()), ("front-proxy.key", front_proxy.pem())]);
+    }
+    Ok(boot_script(desired, (Group::Master, layout), token.text().unwrap_or_default(), &files))
 }
 
 /// Assembles a boot script from a role's parts, the settings and the files.
-fn boot_script(desired: &DesiredCluster, parts: &[&str], token: &str, files: &[(&str, &str)]) -> String {
+fn boot_script(desired: &DesiredCluster, (group, layout): (Group, Layout), token: &str, files: &[(&str, &str)]) -> String {
     let (cluster, master) = (desired.id, Group::Master.machine(desired.id, 0));
-    let unsaid = UNUSED_SETTINGS.map(|name| format!("{name}=\n")).concat();
+    let mut others = UNUSED_SETTINGS.map(|name| format!("{name}=\n")).concat();
+    let functions = match (layout, group) {
+        (Layout::HostPrograms, Group::Master) => boot::KUBERNETES.master.concat() + boot::CONTAINER,
+        (Layout::HostPrograms, Group::Worker) => boot::KUBERNETES.minion.concat() + boot::CONTAINER,
+        (Layout::Kind, _) => {
+            others += &UNUSED_KUBEADM_SETTINGS.map(|name| format!("{name}=\n")).concat();
+            others += &format!("POD_NETWORK=built-in\nSERVICES=10.254.0.0/16\nBOOTSTRAP_TOKEN={token}\n");
+            boot::kubeadm(group == Group::Master) + boot::KIND
+        }
+    };
     let settings = format!(
         "take <<'END'\nCLUSTER={cluster}\nMASTER={master}\nAPI_PORT={PORT}\nJOIN_TOKEN={token}\nNUMBER=0\nNETWORK_DRIVER=flannel\n\
-         PODS=10.100.0.0/16\nSIGNAL_TOKEN=boot\n{unsaid}END\n"
+         PODS=10.100.0.0/16\nSIGNAL_TOKEN=boot\n{others}END\n"
     );
     let files: Vec<String> = files.iter().map(|(name, text)| format!("hold {name} <<'END'\n{text}\nEND\n")).collect();
-    [&parts.concat(), boot::CONTAINER, &settings, &files.concat(), "up \"$@\"\n"].concat()
+    [functions.as_str(), &settings, &files.concat(), "up \"$@\"\n"].concat()
 }
 
 /// Returns whether all these nodes have booted and all others are removed from the cluster. A boot failure is an error.

@@ -18,6 +18,7 @@ use model::{
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER},
 };
 
+use super::images::{KIND_ENTRYPOINT, Layout};
 use crate::{
     desired::DesiredCluster,
     docker::{CallError, Client, name},
@@ -29,8 +30,8 @@ use crate::{
 const MACHINE: &str = "jeroboam.machine";
 /// The data directory of the inner engines.
 const STORE: &str = "/var/lib";
-/// The entrypoint for a boot script. It unsets the variable, so that child processes do not inherit the keys in it.
-const BOOT: &str = r#"(umask 077; printf %s "$BOOT" >/run/boot); unset BOOT; bash /run/boot; exec sleep infinity"#;
+/// The start of the entrypoint for a boot script. It unsets the variable, so that child processes do not inherit the keys in it.
+const BOOT: &str = r#"(umask 077; printf %s "$BOOT" >/run/boot); unset BOOT"#;
 /// The prefix of Docker's status for a container whose program is missing.
 const NO_PROGRAM: &str = "Exited (127)";
 /// The most nodes in a group; a host cannot run more.
@@ -161,13 +162,18 @@ pub(super) async fn make(
     client: &Client,
     mark: &Mark,
     (group, number): (Group, u32),
-    (image, script): (&str, Option<&str>),
+    (image, boot): (&str, Option<(Layout, &str)>),
     network: &str,
 ) -> Result<(), Error> {
     let name = group.machine(mark.cluster, number);
     let mut labels: std::collections::HashMap<String, String> =
         mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
     labels.insert(MACHINE.to_owned(), format!("{}/{number}", group.noun()));
+    let (script, is_kind) = (boot.map(|(_, script)| script), boot.is_some_and(|(layout, _)| layout == Layout::Kind));
+    let entrypoint = match is_kind {
+        true => format!("{BOOT}; bash /run/boot prepare_init; exec {}", KIND_ENTRYPOINT.join(" ")),
+        false => format!("{BOOT}; bash /run/boot; exec sleep infinity"),
+    };
     let store = Mount { target: Some(STORE.to_owned()), typ: Some(MountType::VOLUME), ..Mount::default() };
     let host = HostConfig {
         cap_add: Some(vec!["ALL".to_owned()]),
@@ -178,7 +184,8 @@ pub(super) async fn make(
         device_cgroup_rules: Some(vec!["a *:* rwm".to_owned()]),
         network_mode: Some(network.to_owned()),
         mounts: Some(vec![store]),
-        init: script.map(|_| true),
+        // systemd must be the first process.
+        init: script.map(|_| !is_kind),
         cgroupns_mode: script.map(|_| HostConfigCgroupnsModeEnum::PRIVATE),
         tmpfs: script.map(|_| [("/run".to_owned(), "exec".to_owned())].into()),
         ..HostConfig::default()
@@ -186,7 +193,7 @@ pub(super) async fn make(
     let body = ContainerCreateBody {
         hostname: Some(name.clone()),
         image: Some(image.to_owned()),
-        entrypoint: script.map(|_| ["bash", "-c", BOOT].map(str::to_owned).into()),
+        entrypoint: script.map(|_| ["bash", "-c", &entrypoint].map(str::to_owned).into()),
         env: script.map(|script| vec![format!("BOOT={script}")]),
         labels: Some(labels),
         host_config: Some(host),

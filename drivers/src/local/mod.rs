@@ -9,12 +9,14 @@
 //!   node image, such as the one that `cargo xtask node-image swarm` builds. Groups can be resized, and workers removed or replaced. Masters are
 //!   not replaced and nothing is upgraded in place, because a swarm loses its state with its only manager. Members must run on the same
 //!   host to reach the network.
-//! * `kubernetes` works likewise (`kubernetes`, `cargo xtask node-image kubernetes`). Its nodes trust the cluster's CA and support rotation.
+//! * `kubernetes` works likewise (`kubernetes`), with kind's node images or those of `cargo xtask node-image kubernetes` (`images`). Its
+//!   nodes trust the cluster's CA and support rotation.
 //!
 //! Deletion removes the cluster's containers, volumes and networks, then lists again, because a former owner's create may have landed
 //! meanwhile.
 
 mod capabilities;
+mod images;
 mod kubernetes;
 mod machines;
 mod swarm;
@@ -22,10 +24,13 @@ mod swarm;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::template::TemplateSpec;
+use model::{operation::Kind, template::TemplateSpec};
 
 pub use self::capabilities::LocalCapabilities;
-use self::machines::{Group, Machine};
+use self::{
+    images::Pulls,
+    machines::{Group, Machine},
+};
 use crate::{
     components::Components,
     desired::DesiredCluster,
@@ -34,7 +39,7 @@ use crate::{
     limit,
     mark::Mark,
     observed::{ObservedNode, Phase, Provisioned, TaggedResource},
-    provision::{Progress, Provisioner},
+    provision::{Pending, Progress, Provisioner},
     swarm::SwarmConnector,
 };
 
@@ -64,12 +69,13 @@ pub struct Local {
     client: Arc<Client>,
     /// Clients for the engines inside node containers.
     machines: DockerConnector,
+    pulls: Pulls,
 }
 
 impl Local {
     /// Creates a provisioner for the engine behind `client`.
     pub fn new(client: Arc<Client>) -> Self {
-        Self { client, machines: DockerConnector::default() }
+        Self { client, machines: DockerConnector::default(), pulls: Pulls::default() }
     }
 
     fn provisioned(&self, network: networks::Found) -> Provisioned {
@@ -112,7 +118,7 @@ impl Local {
         Ok(Progress::Done(of_machines(cluster, network, &existing)))
     }
 
-    /// Creates a node, unless it must wait for the master.
+    /// Creates a node, unless it must wait for its image or the master.
     async fn make(
         &self,
         mark: &Mark,
@@ -125,8 +131,9 @@ impl Local {
         if cluster.coe != KUBERNETES {
             return machines::make(&self.client, mark, place, (image, None), network).await;
         }
-        let Some(script) = kubernetes::script(&self.client, cluster, place.0, existing).await? else { return Ok(()) };
-        machines::make(&self.client, mark, place, (image, Some(&script)), network).await
+        let Some(layout) = self.pulls.layout(&self.client, image).await? else { return Ok(()) };
+        let Some(script) = kubernetes::script(&self.client, cluster, (place.0, layout), existing).await? else { return Ok(()) };
+        machines::make(&self.client, mark, place, (image, Some((layout, &script))), network).await
     }
 
     /// Joins the nodes, and returns whether they form one cluster.
@@ -231,6 +238,11 @@ impl Provisioner for Local {
             Err(Error::Timeout(_) | Error::Busy { .. }) => Ok(Progress::Working { poll_after: RETRY_AFTER }),
             result => result,
         }
+    }
+
+    async fn pending(&self, cluster: &DesiredCluster, _kind: Kind) -> Result<Pending, Error> {
+        let image = Group::ALL.into_iter().map(|group| group.image(cluster)).find(|image| self.pulls.is_running(image));
+        Ok(Pending { description: image.map(|image| format!("pulling the image {image}")), join_token: None })
     }
 
     async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {

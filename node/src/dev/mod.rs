@@ -24,8 +24,8 @@ use crate::{
 
 /// The subdirectory of the data directory that holds the generated files, and marks it as a development server's.
 const FILES: &str = "dev";
-/// The template that a new server starts with.
-const TEMPLATE: &str = "local-docker";
+/// The templates that a new server starts with: name, COE and node image.
+const TEMPLATES: [[&str; 3]; 2] = [["local-docker", "swarm", "none"], ["local-kubernetes", "kubernetes", "kindest/node:v1.34.0"]];
 const DOCKER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Keys that `--dev` sets or cannot honour.
 const RESERVED: [&str; 8] = [
@@ -97,20 +97,22 @@ impl DevServer {
         // These start their own runtimes, which the caller's thread cannot.
         std::thread::scope(|scope| {
             scope.spawn(|| self.check_docker().unwrap_or_else(warn));
-            scope.spawn(|| self.add_template().unwrap_or_else(|error| warn(format!("failed to create the template {TEMPLATE}: {error}"))));
+            scope.spawn(|| self.add_templates().unwrap_or_else(|error| warn(format!("failed to create the templates: {error}"))));
         });
         let entry = |data_dir| registry::Entry { url: self.url(), token: self.token.expose().to_owned(), data_dir };
         let listed = self.config.member.data_dir.canonicalize().and_then(|data_dir| registry::add(&entry(data_dir)));
         listed.map_err(|error| warn(format!("commands will need --url and OS_TOKEN to find this server: {error}"))).ok()
     }
 
-    fn add_template(&self) -> Result<(), Error> {
+    fn add_templates(&self) -> Result<(), Error> {
         if !self.is_new || self.config.drivers.local.is_none() {
             return Ok(());
         }
-        let template = json!({"name": TEMPLATE, "coe": "swarm", "driver": "local", "image_id": "none"});
         let api = Api::with_token(self.token.expose(), &[self.url()], Duration::from_secs(10))?;
-        api.send(&Request::new(http::Method::POST, &["clustertemplates"])?.json(template)).map(drop)
+        TEMPLATES.into_iter().try_for_each(|[name, coe, image]| {
+            let template = json!({"name": name, "coe": coe, "driver": "local", "image_id": image});
+            api.send(&Request::new(http::Method::POST, &["clustertemplates"])?.json(template)).map(drop)
+        })
     }
 
     fn check_docker(&self) -> Result<(), String> {
@@ -149,11 +151,17 @@ Jeroboam is running in development mode: one member, no TLS, loopback only.
 Try these in another terminal. Delete the cluster before you stop the server with Ctrl-C.
 
   jeroboam template list
-  jeroboam cluster create web --template {TEMPLATE} --wait
+  jeroboam cluster create web --template local-docker --wait
   jeroboam container run --cluster web --name hello busybox echo hello
   jeroboam container logs hello
   jeroboam status --data-dir {quoted}
   jeroboam cluster delete web --wait
+
+For Kubernetes:
+
+  jeroboam cluster create k8s --template local-kubernetes --wait
+  jeroboam cluster kubeconfig k8s --merge
+  kubectl get nodes
 
 "#
         )

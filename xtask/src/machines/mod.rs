@@ -3,6 +3,7 @@
 //! Process IDs are valid only inside its namespaces, so tasks that start or stop a process run themselves again there.
 
 pub(crate) mod images;
+pub(crate) mod kind_image;
 pub(crate) mod namespace;
 mod preload;
 pub(crate) mod programs;

@@ -7,7 +7,7 @@ use crate::{
     cargo::{self, program},
     command::{self, Command, Variables},
     files::{self, cache, target, variable},
-    node_image, package,
+    machines, node_image, package,
     services::{clients, keystone::Keystone, kubernetes::Kubernetes},
     steps::{Steps, in_parallel, side_by_side},
     wait::Cleanup,
@@ -78,6 +78,11 @@ fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
 
 fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     tests_on_clusters(steps, variables.clone())?;
+    steps.run("the client on nodes of Swarm and of kind's layout", || {
+        node_image::swarm(false).and_then(|()| machines::kind_image::build())?;
+        let variables = vec![("JEROBOAM_TEST_NODES", "1".to_owned())];
+        rust_tests(|target| target == WITH_PROCESSES, &variables, &["on_real_nodes"])
+    })?;
     examples_and_manual(steps)?;
     steps.run("the web console in Chromium", || integrations::console(&["pages", "dev", "keystone"]))?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;

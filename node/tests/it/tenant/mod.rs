@@ -2,6 +2,7 @@
 
 mod encryption;
 mod failover;
+mod kind;
 mod registry;
 mod serving;
 
