@@ -83,15 +83,15 @@ async fn dead_owners_workload_is_adopted_not_recreated() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn refused_manifest_fails_with_the_engine_message_and_can_be_retried() {
+async fn refused_manifest_fails_with_the_engine_message_and_frees_its_name() {
     let rig = Fixture::new().await;
     let bay = rig.kubernetes().await;
     rig.outside.script("apply", ScriptedFault::Fails(Error::Refused("spec.ports: invalid".to_owned())));
     let (id, operation) = begin(&rig, bay).await;
-    assert_eq!(rig.ended(operation).await.state(), State::Failed);
-    let record = stored(&rig, id).await.unwrap();
-    assert_eq!((record.status(), record.status_reason.as_deref()), (WorkloadStatus::Failed, Some("spec.ports: invalid")));
-    assert_eq!(update(&rig, id).await.state(), State::Succeeded);
+    let ended = rig.ended(operation).await;
+    assert_eq!((ended.state(), ended.reason.as_deref()), (State::Failed, Some("spec.ports: invalid")));
+    assert_eq!(stored(&rig, id).await, None);
+    let id = made(&rig, bay).await;
     assert_eq!(stored(&rig, id).await.unwrap().status(), WorkloadStatus::Pending);
 }
 

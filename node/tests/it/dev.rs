@@ -30,8 +30,10 @@ fn shell(home: &Path, script: &str) -> Output {
 fn the_printed_commands_work_and_nothing_is_left_behind() {
     let ([temporary, home], engine) = ([(); 2].map(|()| tempfile::tempdir().unwrap()), block_on(Backend::start_cloud()).unwrap());
     let (mut server, banner) = start(temporary.path(), home.path(), &engine.endpoint(), &[]);
-    // The mock engine has no logs; the quickstart's test reads them from a real one.
-    let commands = Vec::from_iter(banner.lines().filter(|line| line.starts_with("  jeroboam ") && !line.contains(" logs ")));
+    // The mock engine has neither logs nor nodes; the quickstart's test and `tenant::kind` use a real one.
+    let commands = Vec::from_iter(
+        banner.split_once("For Kubernetes").unwrap().0.lines().filter(|line| line.starts_with("  jeroboam ") && !line.contains(" logs ")),
+    );
     let output = said(&shell(home.path(), &commands.join("\n")));
     for expected in ["cluster.create succeeded", "hello is started", "1 of 1 voters up", "cluster.delete succeeded"] {
         assert!(output.contains(expected), "{output}");
