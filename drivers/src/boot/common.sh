@@ -47,7 +47,7 @@ await() {
     note_step "$what"
     until "$@" >/dev/null 2>&1; do
         [ "$SECONDS" -lt "$end" ] || fail "$what did not come up in time"
-        sleep 2
+        sleep "${await_pause:-2}"
     done
 }
 

@@ -1,6 +1,6 @@
 
 # A worker of the driver `openstack` joins with a short-lived certificate for its own name. The kubelet then requests one for its own key.
-# shellcheck shell=bash disable=SC2154 # common.sh and the node's settings define these variables
+# shellcheck shell=bash disable=SC2154,SC2034 # common.sh and the node's settings define and use these variables
 
 credentials() { echo "client-certificate: $folder/node.crt, client-key: $folder/node.key"; }
 
@@ -16,6 +16,9 @@ recertify() {
 }
 
 boot() {
+    # A large group must not flood an API server that is starting.
+    local await_pause
+    [ "$NUMBER" -ge 10 ] || await_pause=0.4
     begin_boot
     if [ ! -e "$folder/joined" ]; then
         start_containerd /var/lib/containerd

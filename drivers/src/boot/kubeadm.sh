@@ -56,6 +56,15 @@ prepare_host() {
 
 # start_containerd [DIRECTORY]: the directory is moved to the node's volume first.
 start_containerd() {
+    # A restart takes a second, and most nodes use the image's configuration.
+    if [ -n "${1:+$VOLUME}$REGISTRY$INSECURE_REGISTRY" ] || [ -s "$folder/proxy" ] || [ -s "$folder/cloud.crt" ]; then
+        configure_containerd "$@"
+    fi
+    systemctl enable -q --no-reload --now containerd
+    await 120 containerd ctr version
+}
+
+configure_containerd() {
     systemctl stop containerd
     [ $# = 0 ] || keep "$1"
     mkdir -p /etc/systemd/system/containerd.service.d
@@ -72,8 +81,6 @@ start_containerd() {
             >"/etc/containerd/certs.d/$INSECURE_REGISTRY/hosts.toml"
     fi
     systemctl daemon-reload
-    systemctl enable -q --no-reload --now containerd
-    await 120 containerd ctr version
 }
 
 # kill_containers NAME…: the kubelet restarts them if their pod still exists.

@@ -32,6 +32,9 @@ use crate::{
 const RECHECK_MS: u64 = 30_000;
 /// The pause after a pass that the next one can build on at once.
 const SOON: Duration = Duration::from_millis(50);
+/// The pause while only boots are awaited. Such a call reads the ledger and not the cloud, which is cheap for a small cluster.
+const BOOT_POLL: Duration = Duration::from_millis(250);
+const MAX_QUICK_SLOTS: usize = 20;
 /// The most console logs that one call reads.
 const MAX_CONSOLE_LOGS: usize = 3;
 
@@ -93,6 +96,9 @@ impl<'a> Step<'a> {
             state.record(&report, self.now_ms);
             state = self.owner.save(state, None).await?;
             poll_after = if report.progressed { SOON } else { poll_after };
+        }
+        if state.head.settled_ms.is_some() && state.slots.len() <= MAX_QUICK_SLOTS {
+            poll_after = poll_after.min(BOOT_POLL);
         }
         match state.verdict() {
             Verdict::Working(_) => Ok(Progress::Working { poll_after }),
