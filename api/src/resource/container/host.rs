@@ -1,10 +1,13 @@
 //! The hosts on which containers publish their ports.
 
+use std::collections::{BTreeMap, btree_map::Entry};
+
 use model::{
     View,
     cluster::Cluster,
     command::ContainerCreate,
-    container::{Container, port::ASSIGNED},
+    container::{Container, port::ASSIGNED, serving::Endpoint},
+    id::ClusterId,
     member, node,
 };
 
@@ -39,14 +42,29 @@ pub(super) fn protect(call: &Call<'_>, view: &(impl View + ?Sized), cluster: &Cl
 }
 
 /// Replaces the addresses by which a swarm knows its nodes with the recorded ones, which are their floating IPs if they have any.
-pub(super) fn locate(view: &(impl View + ?Sized), container: &mut Container) -> Result<(), Error> {
-    let endpoints = container.serving.iter_mut().flat_map(|serving| &mut serving.endpoints);
-    let endpoints = Vec::from_iter(endpoints.filter(|endpoint| !endpoint.node.is_empty()));
-    let nodes = if endpoints.is_empty() { Vec::new() } else { node::query::of_cluster(view, container.cluster)? };
-    for endpoint in endpoints {
-        if let Some(address) = nodes.iter().find(|node| node.name.as_ref() == Some(&endpoint.node)).and_then(|node| node.address.as_ref()) {
-            endpoint.host.clone_from(address);
+pub(super) fn locate(view: &(impl View + ?Sized), containers: &mut [Container]) -> Result<(), Error> {
+    let mut clusters = BTreeMap::new();
+    for container in containers {
+        let cluster = container.cluster;
+        for endpoint in on_nodes(container) {
+            let nodes = match clusters.entry(cluster) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(unknown) => unknown.insert(addresses(view, cluster)?),
+            };
+            if let Some(address) = nodes.get(&endpoint.node) {
+                endpoint.host.clone_from(address);
+            }
         }
     }
     Ok(())
+}
+
+/// Returns the endpoints that name a node of their cluster.
+pub(super) fn on_nodes(container: &mut Container) -> impl Iterator<Item = &mut Endpoint> {
+    container.serving.iter_mut().flat_map(|serving| &mut serving.endpoints).filter(|endpoint| !endpoint.node.is_empty())
+}
+
+/// Returns the addresses of a cluster's nodes by name.
+fn addresses(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<BTreeMap<String, String>, Error> {
+    Ok(node::query::of_cluster(view, cluster)?.into_iter().filter_map(|node| node.name.zip(node.address)).collect())
 }

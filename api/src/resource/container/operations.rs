@@ -91,9 +91,12 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> 
     Ok((rows, pager))
 }
 
+/// Only containers on Swarm nodes need a view.
 async fn locate(call: &Call<'_>, containers: &mut [Container]) -> Result<(), Error> {
-    let reading = call.read_after(0).await?;
-    containers.iter_mut().try_for_each(|container| host::locate(&*reading.view, container))
+    if !containers.iter_mut().any(|container| host::on_nodes(container).next().is_some()) {
+        return Ok(());
+    }
+    host::locate(&*call.read_local().await?.view, containers)
 }
 
 /// Finds a container in the caller's project and checks `rule` on it.
@@ -175,7 +178,7 @@ async fn read_back(call: &Call<'_>, applied: &Applied) -> Result<WriteResult, Er
     let container = query::by_id(&*reading.view, ContainerId::new(applied.object()))?;
     let gone = || Error::missing("the container was created but has since been deleted").replayed(applied.replayed);
     let mut container = encrypt::decrypted(call, &*reading.view, container.ok_or_else(gone)?)?;
-    host::locate(&*reading.view, &mut container)?;
+    host::locate(&*reading.view, std::slice::from_mut(&mut container))?;
     Ok(WriteResult { container, replayed: applied.replayed })
 }
 
