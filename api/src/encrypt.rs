@@ -17,7 +17,7 @@ use model::{
     id::ClusterId,
 };
 use openstack::KeyStore;
-use secrets::{DataKey, Keyring, Secret, Wrapped, spec};
+use secrets::{DataKey, Keyring, Secret, spec};
 
 use crate::{error::Error, rest::call::Call};
 
@@ -86,11 +86,6 @@ pub(crate) fn decrypted<H: Holder>(call: &Call<'_>, view: &(impl View + ?Sized),
     Ok(spec::decrypt(view, call.app.settings.keyring.as_ref(), holder)?)
 }
 
-fn open_key(keyring: &Keyring, cluster_secrets: &ClusterSecrets) -> Result<DataKey, Error> {
-    let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
-    keyring.data_key(*cluster_secrets.cluster.bytes(), &wrapped).map_err(|error| failed(&error))
-}
-
 /// Encrypts a secret, bound to the name of its field.
 pub(crate) fn encrypt(key: &DataKey, field: &str, secret: &Secret) -> Result<Encrypted, Error> {
     key.encrypt(field, secret).map(|bytes| Encrypted { bytes }).map_err(|error| failed(&error))
@@ -101,7 +96,8 @@ pub(crate) fn encrypt(key: &DataKey, field: &str, secret: &Secret) -> Result<Enc
 /// # Errors
 /// 503 if this member lacks the key, 500 if the ciphertext is corrupt.
 pub(crate) fn open(call: &Call<'_>, cluster_secrets: &ClusterSecrets, field: &str, encrypted: &Encrypted) -> Result<Secret, Error> {
-    open_key(keyring(call)?, cluster_secrets)?.decrypt(field, &encrypted.bytes).map_err(|error| failed(&error))
+    let key = keyring(call)?.cluster_key(cluster_secrets.cluster, &cluster_secrets.data_key);
+    key.and_then(|key| key.decrypt(field, &encrypted.bytes)).map_err(|error| failed(&error))
 }
 
 /// Generates and encrypts a CA for each purpose that the COE needs. The caller proposes them as part of its command.
@@ -138,8 +134,7 @@ pub(crate) fn initial_cas(call: &Call<'_>, view: &(impl View + ?Sized), cluster:
 /// # Errors
 /// 503 if this member cannot encrypt.
 pub(crate) fn trustor(call: &Call<'_>, cluster: ClusterId, data_key: &cluster_secrets::DataKey) -> Result<Trustor, Error> {
-    let wrapped = Wrapped { by: data_key.wrapped_by.clone(), bytes: data_key.key.bytes.clone() };
-    let key = keyring(call)?.data_key(*cluster.bytes(), &wrapped).map_err(|error| failed(&error))?;
+    let key = keyring(call)?.cluster_key(cluster, data_key).map_err(|error| failed(&error))?;
     let (token, password) = (Secret::from(call.token.expose().to_owned()), Secret::password().map_err(|error| failed(&error))?);
     Ok(Trustor { token: encrypt(&key, TOKEN, &token)?, password: encrypt(&key, PASSWORD, &password)? })
 }

@@ -11,7 +11,7 @@ use std::{fmt, sync::Arc, time::Duration};
 use certificates::{CertificateAuthority, Client};
 use model::cluster_secrets::{self, ClusterSecrets, Purpose};
 use openstack::{KeyStore, Secret};
-use secrets::{Keyring, Wrapped};
+use secrets::Keyring;
 
 use crate::{
     access::{Access, Identity},
@@ -101,8 +101,7 @@ impl CertificateAuthorities {
             Error::Refused(message.to_owned())
         })?;
         let decrypt_error = |error: &dyn fmt::Display| Error::Refused(format!("cannot decrypt the cluster's CA: {error}"));
-        let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
-        let data_key = keyring.data_key(*cluster_secrets.cluster.bytes(), &wrapped).map_err(|error| decrypt_error(&error))?;
+        let data_key = keyring.cluster_key(cluster_secrets.cluster, &cluster_secrets.data_key).map_err(|error| decrypt_error(&error))?;
         let key = data_key.decrypt(&purpose.field(), &found.key.bytes).map_err(|error| decrypt_error(&error))?;
         let text = key.text().unwrap_or_default();
         let stored = KeyStore::resolve(self.store.as_deref(), text).await;

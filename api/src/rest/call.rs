@@ -7,6 +7,7 @@ use std::sync::{
 
 use bytes::Bytes;
 use http::HeaderMap;
+use input::percent::encoded;
 use model::{
     Actor, Class, Command, Done, Outcome,
     idempotency::IdempotencyRecord,
@@ -27,7 +28,7 @@ use crate::{
     rest::{
         headers::{RequestOptions, Revisions},
         memory::{Charge, estimate},
-        query::{Query, encoded},
+        query::Query,
         scan::Scanner,
         version::Version,
     },

@@ -8,6 +8,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use input::percent::encoded;
 use model::{Fault, lookup};
 use prost::Message;
 use uuid::Uuid;
@@ -19,7 +20,6 @@ use crate::{
         decode::scalar,
         listing::{self, Listed, Listing},
         memory::{Charge, estimate},
-        query::encoded,
         reply::Reply,
         scan::Scanner,
     },

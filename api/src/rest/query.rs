@@ -77,19 +77,6 @@ fn hex(digit: u8) -> Option<u8> {
     char::from(digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok())
 }
 
-/// Percent-encodes a query value.
-pub(crate) fn encoded(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -108,7 +95,7 @@ mod tests {
     #[test]
     fn query_encoding_round_trips() {
         for text in ["a b", "ü/&=?", "100%"] {
-            assert_eq!(decoded(&encoded(text), true).as_deref(), Some(text));
+            assert_eq!(decoded(&input::percent::encoded(text), true).as_deref(), Some(text));
         }
     }
 }

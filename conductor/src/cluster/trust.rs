@@ -8,7 +8,7 @@ use model::cluster_secrets::{
     ClusterSecrets, Encrypted,
     trust::{PASSWORD, TOKEN, trustee},
 };
-use secrets::{DataKey, Keyring, Secret, Wrapped};
+use secrets::{DataKey, Keyring, Secret};
 
 use crate::{cluster::job::Job, reconcile::effect::Effect, shared::Shared};
 
@@ -63,8 +63,7 @@ fn text(secret: &Secret) -> &str {
 /// Unwraps the cluster's data key. Errors are transient, because another member may have the encryption key.
 pub(crate) fn data_key(keyring: Option<&Keyring>, cluster_secrets: &ClusterSecrets) -> Result<DataKey, Error> {
     let keyring = keyring.ok_or_else(|| Error::Broken("this member has no encryption key; set secrets.key_file".to_owned()))?;
-    let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
-    keyring.data_key(*cluster_secrets.cluster.bytes(), &wrapped).map_err(decryption_failed)
+    keyring.cluster_key(cluster_secrets.cluster, &cluster_secrets.data_key).map_err(decryption_failed)
 }
 
 fn decrypt_field(keyring: Option<&Keyring>, cluster_secrets: &ClusterSecrets, field: &str, encrypted: &Encrypted) -> Result<Secret, Error> {

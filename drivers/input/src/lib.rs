@@ -1,7 +1,7 @@
 //! Decodes user-supplied text: files, request bodies and downloads.
 //!
 //! Editors and shells add byte order marks (BOMs), choose UTF-16 and change line endings. This crate undoes that, or says what it cannot
-//! undo. [`pem`] and [`yaml`] do the same for the two formats that several crates read.
+//! undo. [`pem`] and [`yaml`] do the same for the two formats that several crates read. [`percent`] encodes such text for URLs.
 //!
 //! # Invariants
 //! * A file is read up to [`FILE_MAX`] bytes, and an error about it starts with its path.
@@ -13,6 +13,7 @@
 
 mod encoding;
 pub mod pem;
+pub mod percent;
 pub mod yaml;
 
 use std::{fs::File, io::Read as _, path::Path};

@@ -3,13 +3,14 @@
 //! Barbican identifies a secret by a URL. Only the ID in it is kept, so that our token is sent only to the catalog's endpoint.
 
 use http::{HeaderValue, Method, StatusCode, header};
+use input::percent::encoded;
 use serde::Deserialize;
 use serde_json::json;
 
 use crate::{
     credentials::Secret,
     error::Error,
-    ident::{encoded, segment},
+    ident::segment,
     page,
     removal::Removal,
     session::{Session, Target, ensure_success, invalid_response, read_at},

@@ -5,12 +5,13 @@
 use std::collections::BTreeMap;
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
+use input::percent::encoded;
 use serde::Deserialize;
 use serde_json::json;
 
 use crate::{
     error::Error,
-    ident::{encoded, segment},
+    ident::segment,
     page,
     removal::Removal,
     session::{Session, Target, ensure_success, read},

@@ -1,11 +1,12 @@
 //! The calls that Nova, Neutron, Cinder and Octavia have in common, on resources as JSON.
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
+use input::percent::encoded;
 use serde_json::{Value, json};
 
 use crate::{
     error::Error,
-    ident::{encoded, segment},
+    ident::segment,
     page,
     session::{Session, Target, ensure_success, invalid_response, read_at},
     transport::HttpResponse,

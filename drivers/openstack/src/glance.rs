@@ -1,11 +1,12 @@
 //! Glance (image) calls.
 
 use http::{Method, StatusCode};
+use input::percent::encoded;
 use serde::Deserialize;
 
 use crate::{
     error::Error,
-    ident::{encoded, is_id},
+    ident::is_id,
     page,
     session::{Session, Target, ensure_success, read},
 };

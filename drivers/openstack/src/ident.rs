@@ -1,17 +1,6 @@
 //! Encodes user-supplied IDs and names for URLs.
 
-/// Percent-encodes a query value, so that it cannot start another parameter.
-pub(crate) fn encoded(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
-}
+use input::percent::encoded;
 
 /// Percent-encodes a path segment. Returns `None` for an empty text, `.` and `..`, which would change the path even when encoded.
 pub(crate) fn segment(text: &str) -> Option<String> {
@@ -31,8 +20,6 @@ mod tests {
 
     #[test]
     fn names_cannot_escape_the_url_path() {
-        assert_eq!(encoded("m1.small"), "m1.small");
-        assert_eq!(encoded("a/b?c=d&e #é"), "a%2Fb%3Fc%3Dd%26e%20%23%C3%A9");
         assert_eq!(segment("../os-keypairs"), Some("..%2Fos-keypairs".to_owned()));
         assert!([".", "..", ""].into_iter().all(|text| segment(text).is_none()));
     }

@@ -3,11 +3,12 @@
 //! Nothing is created here. A cluster's network, router and security groups belong to its Heat stack.
 
 use http::{Method, StatusCode};
+use input::percent::encoded;
 use serde::Deserialize;
 
 use crate::{
     error::Error,
-    ident::{encoded, is_id, segment},
+    ident::{is_id, segment},
     page,
     removal::Removal,
     session::{Session, Target},

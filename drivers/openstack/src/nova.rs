@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use http::{Method, StatusCode};
+use input::percent::encoded;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
     error::Error,
-    ident::{encoded, segment},
+    ident::segment,
     page,
     removal::Removal,
     session::{Session, Target, ensure_success, read_at},

@@ -4,11 +4,12 @@
 //! to no stack, have the cluster's name in their description, and must be deleted before its network.
 
 use http::{Method, StatusCode};
+use input::percent::encoded;
 use serde::Deserialize;
 
 use crate::{
     error::Error,
-    ident::{encoded, segment},
+    ident::segment,
     neutron, page,
     removal::Removal,
     session::{Session, Target},

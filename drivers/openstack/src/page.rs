@@ -4,12 +4,12 @@
 //! host; the next page is requested with the last row's ID as marker.
 
 use http::{HeaderName, HeaderValue, Method};
+use input::percent::encoded;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::{
     error::Error,
-    ident::encoded,
     session::{Session, Target, ensure_success, invalid_response, read},
 };
 

@@ -6,13 +6,14 @@
 use std::time::Duration;
 
 use http::{Method, StatusCode};
+use input::percent::encoded;
 use serde::Deserialize;
 use serde_json::json;
 
 use crate::{
     credentials::Secret,
     error::Error,
-    ident::{encoded, segment},
+    ident::segment,
     page,
     removal::Removal,
     session::{Session, Target, ensure_success, invalid_response, read_at},

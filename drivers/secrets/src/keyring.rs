@@ -10,6 +10,7 @@ use std::{
 
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use model::{cluster_secrets, id::ClusterId};
 use zeroize::Zeroizing;
 
 use crate::{
@@ -127,6 +128,14 @@ impl Keyring {
     pub fn data_key(&self, owner: [u8; 16], wrapped: &Wrapped) -> Result<DataKey, Error> {
         let key = self.unwrapped(owner, wrapped)?;
         Ok(DataKey { cipher: Cipher::new(key.bytes()).map_err(|_| Error::Damaged)?, owner })
+    }
+
+    /// Unwraps a cluster's data key as the state stores it.
+    ///
+    /// # Errors
+    /// As [`data_key`](Self::data_key).
+    pub fn cluster_key(&self, cluster: ClusterId, stored: &cluster_secrets::DataKey) -> Result<DataKey, Error> {
+        self.data_key(*cluster.bytes(), &Wrapped { by: stored.wrapped_by.clone(), bytes: stored.key.bytes.clone() })
     }
 
     /// Rewraps a data key with the key named `by`.

@@ -12,7 +12,7 @@ use model::{
 use prost::Message as _;
 
 use crate::{
-    DataKey, Keyring, Secret, Wrapped,
+    DataKey, Keyring, Secret,
     cipher::{Cipher, KEY_LEN, random},
 };
 
@@ -30,10 +30,6 @@ pub enum Error {
     Cipher(#[from] crate::Error),
 }
 
-fn unwrap_key(keyring: &Keyring, cluster: ClusterId, stored: &cluster_secrets::DataKey) -> Result<DataKey, crate::Error> {
-    keyring.data_key(*cluster.bytes(), &Wrapped { by: stored.wrapped_by.clone(), bytes: stored.key.bytes.clone() })
-}
-
 /// Returns a cluster's data key, both plain and wrapped. Generates one if the cluster has none yet.
 ///
 /// # Errors
@@ -45,7 +41,7 @@ pub fn data_key(
 ) -> Result<(DataKey, cluster_secrets::DataKey), Error> {
     let keyring = keyring.ok_or(Error::NoKey)?;
     if let Some(stored) = cluster_secrets::query::of(view, cluster)? {
-        return Ok((unwrap_key(keyring, cluster, &stored.data_key)?, stored.data_key));
+        return Ok((keyring.cluster_key(cluster, &stored.data_key)?, stored.data_key));
     }
     let (key, wrapped) = keyring.new_data_key(&cluster_secrets::query::wrapped_by(view)?, *cluster.bytes())?;
     Ok((key, cluster_secrets::DataKey { wrapped_by: wrapped.by, key: Encrypted { bytes: wrapped.bytes } }))
@@ -72,7 +68,7 @@ pub fn decrypt<H: Holder>(view: &(impl View + ?Sized), keyring: Option<&Keyring>
     let Some(envelope) = holder.spec().envelope().take() else { return Ok(holder) };
     let (cluster, ..) = holder.place();
     let stored = cluster_secrets::query::of(view, cluster)?.ok_or(crate::Error::Damaged)?;
-    let key = unwrap_key(keyring.ok_or(Error::NoKey)?, cluster, &stored.data_key)?.decrypt(&envelope.field, &envelope.key.bytes)?;
+    let key = keyring.ok_or(Error::NoKey)?.cluster_key(cluster, &stored.data_key)?.decrypt(&envelope.field, &envelope.key.bytes)?;
     let contents = Cipher::new(key.bytes())?.decrypt(&holder.key(), &envelope.contents.bytes)?;
     holder.spec().swap(&mut Plaintext::decode(contents.bytes()).map_err(|_| crate::Error::Damaged)?);
     Ok(holder)

@@ -15,6 +15,7 @@ use std::{
 
 use async_trait::async_trait;
 use http::Method;
+use input::percent::encoded;
 use model::{id::ClusterId, template::TemplateSpec};
 use serde_json::{Value, json};
 
@@ -24,7 +25,7 @@ use crate::{
     error::Error,
     kubernetes::{
         Client, KubernetesConnector,
-        client::{Payload, encoded, with_timeout},
+        client::{Payload, with_timeout},
         connector::{ATTACH_DRIVER, namespace},
         error::CallError,
         kubeconfig::Server,

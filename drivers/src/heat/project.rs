@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use http::Method;
+use input::percent::encoded;
 use model::cluster::obstacle::Obstacle;
 use openstack::HttpResponse;
 use serde_json::{Map, Value, json};
@@ -327,11 +328,6 @@ fn gone(desired: &DesiredCluster) -> Error {
 /// Returns whether `id` is safe in a URL path.
 fn is_id(id: &str) -> bool {
     !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-}
-
-/// Percent-encodes a tag.
-fn encoded(tag: &str) -> String {
-    tag.replace('=', "%3D")
 }
 
 /// Deserializes the value at a JSON pointer in a response.

@@ -229,18 +229,6 @@ fn auth_info(identity: &Identity) -> Result<AuthInfo, Error> {
     serde_json::from_value(reported).map_err(|_| Error::Refused("invalid cluster credentials".to_owned()))
 }
 
-/// Percent-encodes a query value.
-pub(crate) fn encoded(value: &str) -> String {
-    value.bytes().fold(String::with_capacity(value.len()), |mut text, byte| {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') {
-            text.push(char::from(byte));
-        } else {
-            text.push_str(&format!("%{byte:02X}"));
-        }
-        text
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -288,10 +276,5 @@ mod tests {
     async fn hung_call_times_out() {
         let error = with_timeout(Duration::from_secs(3), "look", std::future::pending::<Result<(), CallError>>()).await.unwrap_err();
         assert_eq!(error.class(), Class::Timeout);
-    }
-
-    #[test]
-    fn query_values_are_escaped() {
-        assert_eq!(encoded("a=b,c in (d)"), "a%3Db%2Cc%20in%20%28d%29");
     }
 }

@@ -5,6 +5,7 @@
 //! Every patch carries the `resourceVersion` that was read, and a delete the `uid`, so a late call changes nothing.
 
 use http::Method;
+use input::percent::encoded;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -12,7 +13,7 @@ use crate::{
     engine::{Cordon, EngineNode, NodeDrain},
     error::Error,
     kubernetes::{
-        client::{Client, Payload, encoded},
+        client::{Client, Payload},
         error::CallError,
         object::text,
         observe,

@@ -4,12 +4,13 @@
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::Method;
+use input::percent::encoded;
 use serde_json::{Value, json};
 
 use crate::{
     engine::{Drain, NodeDrain},
     kubernetes::{
-        client::{Client, Payload, encoded},
+        client::{Client, Payload},
         cordon,
         error::CallError,
         list::list_all,

@@ -1,12 +1,13 @@
 //! Paginated lists.
 
 use http::Method;
+use input::percent::encoded;
 use serde_json::Value;
 
 use crate::{
     error::Error,
     kubernetes::{
-        client::{Client, Payload, encoded},
+        client::{Client, Payload},
         error::CallError,
         object::{list, text},
     },

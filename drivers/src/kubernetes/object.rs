@@ -1,5 +1,6 @@
 //! API paths of objects, and the metadata that we write to and read from them.
 
+use input::percent::encoded;
 use model::{
     id::{ClusterId, OperationId, WorkloadId},
     workload::WorkloadKind,
@@ -7,7 +8,6 @@ use model::{
 use serde_json::{Map, Value, json};
 
 use crate::{
-    kubernetes::client::encoded,
     mark::{self, Mark},
     workload::{DesiredWorkload, WorkloadName},
 };

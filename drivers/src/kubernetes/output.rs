@@ -4,6 +4,7 @@ use futures::{
     FutureExt, StreamExt,
     stream::{self, BoxStream},
 };
+use input::percent::encoded;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api,
@@ -19,7 +20,7 @@ use crate::{
     engine::{Bytes, Execution, LogOptions},
     error::Error,
     kubernetes::{
-        client::{Client, encoded},
+        client::Client,
         error::CallError,
         object::{self, list, text},
     },

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use http::Method;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use input::percent::encoded;
 use raft::platform::{OsRandom, RandomSource as _};
 use serde_json::Value;
 use uuid::Uuid;
 
 use crate::{Error, config};
 
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 /// Longer than a member's default limit for a request.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Longer than a member waits for a container engine by default.
@@ -41,7 +40,7 @@ impl Request {
         if let Some(name) = segments.iter().find(|segment| matches!(**segment, "" | "." | ".." | "detail")) {
             return Err(config::Error(format!("{name:?} cannot be used as a name; give the UUID")).into());
         }
-        Ok(Self::raw(method, segments.iter().map(|segment| format!("/{}", utf8_percent_encode(segment, RESERVED))).collect()))
+        Ok(Self::raw(method, segments.iter().map(|segment| format!("/{}", encoded(segment))).collect()))
     }
 
     pub(crate) fn get(segments: &[&str]) -> Result<Self, Error> {
@@ -52,7 +51,7 @@ impl Request {
     pub(crate) fn query(mut self, name: &str, value: Option<impl ToString>) -> Self {
         if let Some(value) = value {
             let separator = if self.path.contains('?') { '&' } else { '?' };
-            self.path += &format!("{separator}{name}={}", utf8_percent_encode(&value.to_string(), RESERVED));
+            self.path += &format!("{separator}{name}={}", encoded(&value.to_string()));
         }
         self
     }

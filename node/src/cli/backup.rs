@@ -166,7 +166,7 @@ enum Source {
 impl Source {
     /// A member on this host comes before the `OS_*` variables, which a script may have set for other commands.
     fn select(common: &Common, url: &[String]) -> Result<Self, Error> {
-        let has_member = || common.directory().is_ok_and(|directory| directory.join(control::SOCKET).exists());
+        let has_member = || common.directory().is_ok_and(|directory| control::has_socket(&directory));
         if url.is_empty() && common.os_cloud.is_none() && (has_member() || !matches!(common.cloud(), Ok(Some(_)))) {
             return common.directory().map(Self::Local);
         }

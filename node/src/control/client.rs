@@ -61,3 +61,8 @@ fn exchange(directory: &Path, request: &Request) -> Result<Vec<u8>, Error> {
 pub(super) fn socket_path(directory: &std::fs::File) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd()))
 }
+
+/// Whether a member runs in this data directory, or has been killed there.
+pub(crate) fn has_socket(directory: &Path) -> bool {
+    directory.join(SOCKET).exists()
+}

@@ -21,7 +21,7 @@ mod report;
 mod wire;
 
 pub use client::call;
-pub(crate) use client::{decode_reply, send};
+pub(crate) use client::{decode_reply, has_socket, send};
 pub use handler::ControlHandler;
 pub use listen::ControlSocket;
 pub use remote::call_cloud;

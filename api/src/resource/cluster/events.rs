@@ -1,5 +1,6 @@
 //! Lists the retained events of one cluster, also after its deletion.
 
+use input::percent::encoded;
 use model::{
     Class, Ident, View,
     cluster::query,
@@ -19,7 +20,6 @@ use crate::{
     rest::{
         call::{Call, ident, require_one},
         decode::scalar,
-        query::encoded,
         reply::Reply,
         time::{self, Timestamp},
     },

@@ -12,7 +12,8 @@ use crate::{
 #[test]
 fn specs_stored_without_a_key_are_encrypted_and_erased_once_there_is_one() {
     let mut tenant = Tenant::new(2, |backend, directory| {
-        backend.member_settings(directory).unwrap().into_iter().chain([("secrets.key_file".to_owned(), String::new())]).collect()
+        let own = [("secrets.key_file", ""), ("raft.purge_interval", "500ms")].map(|(key, value)| (key.to_owned(), value.to_owned()));
+        backend.member_settings(directory).unwrap().into_iter().chain(own).collect()
     });
     tenant.text(DOCKER);
     tenant.text("template create k8s --coe kubernetes --driver attach --image none --field tls_disabled=true");
