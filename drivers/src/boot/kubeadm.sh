@@ -143,6 +143,13 @@ as_joining_node() { kubectl --kubeconfig "$folder/discovery.conf" --request-time
 # fetch_certificate REQUEST: succeeds once the certificate has been issued.
 fetch_certificate() { as_joining_node get "$1" -o 'jsonpath={.status.certificate}' | base64 -d >"$folder/kubelet.crt" && [ -s "$folder/kubelet.crt" ]; }
 
+# By default, OpenSSL refuses a common name of more than 64 characters. A Node's name can have 253.
+signing_request() {
+    openssl req -new -key "$folder/kubelet.key" -subj "/O=system:nodes/CN=system:node:$(name)" -config <(
+        printf '%s\n' openssl_conf=init '[init]' stbl_section=limits '[limits]' commonName=max:265 '[req]' distinguished_name=req
+    )
+}
+
 # Fails if a master that has not switched yet responds, or signs with the previous CA.
 request_certificate() {
     local request end=$((SECONDS + 60))
@@ -153,7 +160,7 @@ metadata: {generateName: $(name)-}
 spec:
   signerName: kubernetes.io/kube-apiserver-client-kubelet
   usages: [digital signature, client auth]
-  request: $(openssl req -new -key "$folder/kubelet.key" -subj "/O=system:nodes/CN=system:node:$(name)" | base64 -w 0)
+  request: $(signing_request | base64 -w 0)
 CONFIG
     ) || return 1
     until fetch_certificate "$request"; do

@@ -167,3 +167,15 @@ fn a_booting_node_reports_its_step_until_its_boot_ends() {
         assert_eq!(node.read("etc/jeroboam/reason").starts_with("failed: false"), code == 1, "a failed heartbeat is no failed boot");
     }
 }
+
+#[test]
+fn a_node_with_a_long_name_can_request_a_certificate() {
+    let (directory, name) = (tempfile::tempdir().unwrap(), "n".repeat(63));
+    let script = format!(
+        "{}\nfolder=.\nname() {{ echo {name}; }}\nopenssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out kubelet.key\n\
+         signing_request | openssl req -noout -subject -nameopt RFC2253",
+        include_str!("kubeadm.sh")
+    );
+    let output = Command::new("/bin/bash").args(["-c", &script]).current_dir(&directory).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stdout), format!("subject=CN=system:node:{name},O=system:nodes\n"), "{output:?}");
+}
