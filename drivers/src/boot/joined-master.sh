@@ -15,7 +15,7 @@ follow() {
 # The group of the short-lived credentials with the role viewer. kubeadm has bound that of the administrators.
 bind_viewers() {
     local subjects='subjects: [{kind: Group, name: "jeroboam:viewers"}]' role='roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole'
-    kube apply --server-side -f - <<CONFIG
+    apply_own <<CONFIG
 {apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: "jeroboam:view-nodes"},
  rules: [{apiGroups: [""], resources: [nodes, persistentvolumes], verbs: [get, list, watch]}]}
 ---

@@ -11,6 +11,9 @@ credentials() { echo "client-certificate: $folder/admin.crt, client-key: $folder
 
 kube() { kubectl --request-timeout 20s "$@"; }
 
+# Applies a manifest that is part of these scripts. To validate it, kubectl would make a starting API server build its OpenAPI documents.
+apply_own() { kube apply --server-side --validate=false -f -; }
+
 api_is_ready() { kubectl --request-timeout 5s --server "https://$1:$API_PORT" get --raw /readyz; }
 
 install_signer() {
@@ -153,7 +156,7 @@ upgrade_kubeadm_addons() {
 
 # The built-in pod network lists the nodes with the kubelet's credentials.
 allow_listing_nodes() {
-    kube apply --server-side -f - <<CONFIG
+    apply_own <<CONFIG
 {apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: "jeroboam:list-nodes"},
  rules: [{apiGroups: [""], resources: [nodes], verbs: [list, watch]}]}
 ---
