@@ -68,6 +68,7 @@ pub(crate) fn plan(
     if let Some(spec) = spec {
         planner.repair(spec);
         admitted = planner.create(spec)?;
+        planner.defer_rules();
     }
     let Planner { ledger, changes, actions, problems, pending, .. } = planner;
     let report = Report { pending, problems, ..Report::of(spec, &ledger, observation, now_ms) };

@@ -51,6 +51,18 @@ async fn a_cluster_with_volumes_is_built_at_once_left_alone_and_deleted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn rules_are_created_beside_the_first_server() {
+    let (world, mut spec) = (World::new(), spec(2));
+    spec.balancer = None;
+    let has = |path: &str| world.link.shared().changes.iter().any(|line| line.contains(path));
+    for _ in 0..10 {
+        world.pass(Some(&spec)).await.unwrap();
+        assert_eq!(has("/security-group-rules"), has("/servers"));
+    }
+    assert!(has("/servers"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_nova_is_read_while_only_servers_build_and_the_quota_is_read_once() {
     let (world, mut spec) = (World::new(), spec(2));
     spec.balancer = None;
