@@ -40,15 +40,18 @@ need() {
 # note_step SUBJECT: is called before a step that may take long.
 note_step() { :; }
 
-# await SECONDS WHAT COMMAND…: until the command succeeds.
+# await SECONDS WHAT COMMAND…: until the command succeeds. The errors of its last attempt become part of the reason.
 await() {
-    local end=$((SECONDS + $1)) what="$2"
+    local end=$((SECONDS + $1)) what="$2" errors
     shift 2
     note_step "$what"
-    until "$@" >/dev/null 2>&1; do
-        [ "$SECONDS" -lt "$end" ] || fail "$what did not come up in time"
+    while [ "$SECONDS" -lt "$end" ]; do
+        if "$@" >/dev/null 2>&1; then return 0; fi
         sleep "${await_pause:-2}"
     done
+    if "$@" >/dev/null 2>"$folder/errors"; then return 0; fi
+    errors=$(<"$folder/errors")
+    fail "$what did not come up in time${errors:+: $errors}"
 }
 
 # What this machine is called, by its cluster's engine and in the lists of Jeroboam.

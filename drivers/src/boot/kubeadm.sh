@@ -54,33 +54,43 @@ prepare_host() {
     systemctl enable -q --no-reload kubelet
 }
 
-# start_containerd [DIRECTORY]: the directory is moved to the node's volume first.
+# start_containerd [DIRECTORY]: the directory is moved to the node's volume first. A restart takes a second, so only a change stops it.
 start_containerd() {
-    # A restart takes a second, and most nodes use the image's configuration.
-    if [ -n "${1:+$VOLUME}$REGISTRY$INSECURE_REGISTRY" ] || [ -s "$folder/proxy" ] || [ -s "$folder/cloud.crt" ]; then
-        configure_containerd "$@"
+    if [ -n "${1:+$VOLUME}" ]; then
+        systemctl stop containerd
+        keep "$1"
     fi
+    set_containerd_environment
+    set_containerd_registries
     systemctl enable -q --no-reload --now containerd
     await 120 containerd ctr version
 }
 
-configure_containerd() {
-    systemctl stop containerd
-    [ $# = 0 ] || keep "$1"
-    mkdir -p /etc/systemd/system/containerd.service.d
-    printf '[Service]\nEnvironmentFile=-%s\n' "$folder/proxy" >/etc/systemd/system/containerd.service.d/jeroboam.conf
+set_containerd_environment() {
+    local directory=/etc/systemd/system/containerd.service.d settings=()
+    [ ! -s "$folder/proxy" ] || settings+=("EnvironmentFile=$folder/proxy")
     # Go still reads the system's directories of CAs beside this file.
-    [ ! -s "$folder/cloud.crt" ] || echo "Environment=SSL_CERT_FILE=$folder/cloud.crt" >>/etc/systemd/system/containerd.service.d/jeroboam.conf
-    # The sandbox image is containerd's setting, not kubeadm's.
-    [ -z "$REGISTRY" ] || sed -i -E "s#^(\s*sandbox(_image)? *= *.).*/pause:#\1$REGISTRY/pause:#" /etc/containerd/config.toml
-    if [ -n "$INSECURE_REGISTRY" ]; then
-        [[ $(containerd config dump) == */etc/containerd/certs.d* ]] ||
-            fail "insecure_registry needs config_path = /etc/containerd/certs.d in the image's containerd configuration"
-        mkdir -p "/etc/containerd/certs.d/$INSECURE_REGISTRY"
-        printf 'server = "http://%s"\n[host."https://%s"]\nskip_verify = true\n' "$INSECURE_REGISTRY" "$INSECURE_REGISTRY" \
-            >"/etc/containerd/certs.d/$INSECURE_REGISTRY/hosts.toml"
-    fi
+    [ ! -s "$folder/cloud.crt" ] || settings+=("Environment=SSL_CERT_FILE=$folder/cloud.crt")
+    [ "${#settings[@]}" != 0 ] || return 0
+    systemctl stop containerd
+    mkdir -p "$directory"
+    printf '%s\n' '[Service]' "${settings[@]}" >"$directory/jeroboam.conf"
     systemctl daemon-reload
+}
+
+set_containerd_registries() {
+    if [ -n "$REGISTRY" ]; then
+        systemctl stop containerd
+        # The sandbox image is containerd's setting, not kubeadm's.
+        sed -i -E "s#^(\s*sandbox(_image)? *= *.).*/pause:#\1$REGISTRY/pause:#" /etc/containerd/config.toml
+    fi
+    [ -n "$INSECURE_REGISTRY" ] || return 0
+    [[ $(containerd config dump) == */etc/containerd/certs.d* ]] ||
+        fail "insecure_registry needs config_path = /etc/containerd/certs.d in the image's containerd configuration"
+    # containerd reads this directory at each pull.
+    mkdir -p "/etc/containerd/certs.d/$INSECURE_REGISTRY"
+    printf 'server = "http://%s"\n[host."https://%s"]\nskip_verify = true\n' "$INSECURE_REGISTRY" "$INSECURE_REGISTRY" \
+        >"/etc/containerd/certs.d/$INSECURE_REGISTRY/hosts.toml"
 }
 
 # kill_containers NAME…: the kubelet restarts them if their pod still exists.

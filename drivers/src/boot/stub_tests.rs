@@ -1,4 +1,5 @@
-//! Runs the boot scripts of Mesos and of a single Docker Engine, and a node's heartbeat, with stubs for systemd and the image's programs.
+//! Runs the boot scripts of Mesos and of a single Docker Engine, and single functions of a kubeadm node's. systemd and the image's programs
+//! are stubs; OpenSSL is real.
 
 use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, process::Command};
 
@@ -65,6 +66,13 @@ impl Node {
         let calls = self.read("calls");
         let signal = calls.lines().find(|call| call.ends_with("heat.invalid/signal"));
         signal.unwrap_or_else(|| panic!("no signal: {output:?}\n{calls}\n{}", self.read("var/log/jeroboam.log"))).to_owned()
+    }
+
+    /// Runs commands after these parts of a script, and returns whether they succeeded.
+    fn call(&self, parts: &[&str], commands: &str) -> bool {
+        let root = self.root.path().display();
+        let script = parts.concat().replace("/etc/", &format!("{root}/etc/")) + "set -euo pipefail\n" + commands;
+        Command::new("/bin/bash").args(["-c", &script]).env_clear().env("PATH", format!("{root}/bin")).status().unwrap().success()
     }
 
     fn read(&self, path: &str) -> String {
@@ -165,6 +173,41 @@ fn a_booting_node_reports_its_step_until_its_boot_ends() {
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         node.assert_called("POLL the API server");
         assert_eq!(node.read("etc/jeroboam/reason").starts_with("failed: false"), code == 1, "a failed heartbeat is no failed boot");
+    }
+}
+
+#[test]
+fn a_wait_that_times_out_reports_the_last_error() {
+    for (body, cause) in [("echo output; echo 'no route' >&2; exit 1", ": no route"), ("exit 1", "")] {
+        let node = Node::with(&[]);
+        node.stub("probe", body);
+        assert!(!node.call(&[COMMON], "sleep() { SECONDS=$((SECONDS + 30)); }\nawait 60 etcd probe"));
+        assert_eq!(node.read("etc/jeroboam/reason"), format!("etcd did not come up in time{cause}\n"));
+    }
+    assert!(Node::with(&["probe"]).call(&[COMMON], "await 0 etcd probe"), "the last attempt counts");
+}
+
+#[test]
+fn containerd_is_restarted_only_for_a_setting_that_it_reads_at_its_start() {
+    let cases = [
+        ("", false, "etc/containerd/config.toml", "registry.k8s.io/pause:"),
+        ("INSECURE_REGISTRY=r:5000", false, "etc/containerd/certs.d/r:5000/hosts.toml", "http://r:5000"),
+        ("REGISTRY=mirror.example", true, "etc/containerd/config.toml", "\"mirror.example/pause:3"),
+        ("VOLUME=v; keep() { echo \"$1\" >$folder/kept; }", true, "etc/jeroboam/kept", "/data"),
+        ("echo A=b >$folder/proxy", true, "etc/systemd/system/containerd.service.d/jeroboam.conf", "[Service]\nEnvironmentFile="),
+        ("echo ca >$folder/cloud.crt", true, "etc/systemd/system/containerd.service.d/jeroboam.conf", "\nEnvironment=SSL_CERT_FILE="),
+    ];
+    for (setting, restarts, file, expected) in cases {
+        let node = Node::with(&["ctr"]);
+        let directory = node.root.path().join("etc/containerd");
+        node.stub("containerd", &format!("echo {}/certs.d", directory.display()));
+        fs::create_dir(&directory).unwrap();
+        fs::write(directory.join("config.toml"), "sandbox_image = \"registry.k8s.io/pause:3\"\n").unwrap();
+        let commands = format!("VOLUME= REGISTRY= INSECURE_REGISTRY=\n{setting}\nstart_containerd /data");
+        assert!(node.call(&[COMMON, include_str!("kubeadm.sh")], &commands), "{setting}");
+        assert_eq!(node.read("calls").contains("systemctl stop containerd"), restarts, "{setting}");
+        node.assert_called("systemctl enable -q --no-reload --now containerd");
+        assert!(node.read(file).contains(expected), "{setting}: {}", node.read(file));
     }
 }
 
