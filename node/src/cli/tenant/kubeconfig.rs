@@ -1,11 +1,13 @@
 //! Writes kubeconfig files.
 
 use std::{
+    collections::BTreeSet,
     io::Write as _,
     os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
 };
 
+use input::yaml;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
@@ -40,10 +42,8 @@ pub(super) fn merge(path: &Path, new: &Value, context: &str) -> Result<(), Error
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed())?;
     let _lock = Lock::take(path).map_err(|error| invalid(&format_args!("cannot create its .lock file: {error}")))?;
     let text = target.exists().then(|| input::read(&target)).transpose().map_err(|error| invalid(&error))?;
-    let mut merged = match text.filter(|text| !text.trim().is_empty()) {
-        Some(text) => Value::Object(manifest::object(&text).map_err(|error| invalid(&error))?),
-        None => json!({"apiVersion": "v1", "kind": "Config"}),
-    };
+    let existing = parse(&text.unwrap_or_default()).map_err(|error| invalid(&error))?;
+    let mut merged = existing.unwrap_or_else(|| json!({"apiVersion": "v1", "kind": "Config"}));
     if merged["kind"] != "Config" && !(merged["kind"].is_null() && merged["clusters"].is_array()) {
         return Err(invalid(&"it is not a kubeconfig").into());
     }
@@ -63,6 +63,22 @@ pub(super) fn merge(path: &Path, new: &Value, context: &str) -> Result<(), Error
     }
     merged["current-context"] = context.into();
     stage(&target, &format!("{merged:#}\n")).and_then(|file| file.persist(&target).map(drop).map_err(|error| error.error)).map_err(failed())
+}
+
+/// Returns `None` for a file without a document.
+fn parse(text: &str) -> Result<Option<Value>, yaml::Error> {
+    let Some(document) = yaml::document(text)? else { return Ok(None) };
+    // The last duplicate key wins, so rewriting two concatenated kubeconfigs would lose the first.
+    let mut seen = BTreeSet::new();
+    for (key, _) in document.pairs().unwrap_or_default() {
+        if let Some(name) = key.text().filter(|name| !seen.insert(*name)) {
+            return Err(yaml::Error {
+                line: key.line,
+                cause: format!("the key {name:?} is repeated; keep each kubeconfig in its own file"),
+            });
+        }
+    }
+    document.to_json().map(Some)
 }
 
 /// The lock file that kubectl also creates while it changes a kubeconfig.
@@ -120,9 +136,20 @@ mod tests {
             [&merged["extensions"][0], &merged["current-context"], &merged["contexts"][0]["context"]["user"]],
             ["x", "ours", "ours"]
         );
-        for foreign in ["kind: Pod", "name: x", "kind: Config\nclusters: 1", "kind: [", "kind: Config\n---\nkind: Config"] {
+        let refused = [
+            ("kind: Pod", "it is not a kubeconfig"),
+            ("name: x", "it is not a kubeconfig"),
+            ("[1]", "it is not a kubeconfig"),
+            ("text", "it is not a kubeconfig"),
+            ("kind: Config\nclusters: 1", "clusters is not a list"),
+            ("kind: [", "line 1: "),
+            ("kind: Config\n---\nkind: Config", "line 3: a second YAML document"),
+            ("clusters: [a]\nkind: Config\nclusters: [b]\nkind: Config", "line 3: the key \"clusters\" is repeated"),
+        ];
+        for (foreign, reason) in refused {
             fs::write(&path, foreign).unwrap();
-            assert!(merge(&path, &new("first"), "ours").unwrap_err().to_string().contains("was not changed"), "{foreign}");
+            let error = merge(&path, &new("first"), "ours").unwrap_err().to_string();
+            assert!(error.contains(&format!("was not changed: {reason}")), "{error}");
             assert_eq!(fs::read_to_string(&path).unwrap(), foreign);
         }
         assert_eq!(path.parent().unwrap().read_dir().unwrap().count(), 1);
