@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Planner};
+use super::{Action, Planner, priority};
 use crate::{
     ledger::{Change, InvalidChange, State},
     observation::{Parts, Resource},
@@ -36,9 +36,11 @@ impl Planner<'_> {
         let shares_port = |role: &Role| matches!(role, Role::Server(node) if spec.is_permanent(node));
         let mut unique = self.entries(&[State::Condemned]);
         unique.retain(|entry| matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp) || shares_port(&entry.role));
-        let admitted = self.within_quota(spec, vacant);
+        let mut admitted = self.within_quota(spec, vacant);
+        admitted.sort_by_cached_key(|role| priority::is_of_worker(spec, role));
         for role in &admitted {
-            if !self.has_room(role) || self.awaits_server(role) || self.fate_sharing(role).iter().any(|role| self.is_backing_off(role)) {
+            let is_early = self.awaits_server(role) || self.yields_to_masters(spec, role);
+            if !self.has_room(role) || is_early || self.fate_sharing(role).iter().any(|role| self.is_backing_off(role)) {
                 self.wait(role);
             } else if unique.iter().all(|entry| entry.role != *role) {
                 self.intend(spec, role.clone())?;

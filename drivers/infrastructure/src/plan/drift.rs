@@ -8,7 +8,7 @@ use super::{Action, Planner};
 use crate::{
     ledger::State,
     observation::{Parts, Permission, Presence, Remote},
-    role::{Kind, Role},
+    role::Role,
     spec::{Rule, Source, Spec, Tier},
 };
 
@@ -26,14 +26,6 @@ impl Planner<'_> {
         self.repair_address(&Role::BalancerAddress, &Role::Balancer);
         for node in spec.nodes.keys() {
             self.repair_address(&Role::Address(node.clone()), &Role::Port(node.clone()));
-        }
-    }
-
-    /// Leaves new rules to the pass that requests the first server. A pass waits for its slowest call, and no server waits for rules.
-    pub(super) fn defer_rules(&mut self) {
-        let adds_rules = |(_, action): &(u64, Action)| matches!(action, Action::AddRules(_));
-        if self.ledger.entries().all(|entry| entry.role.kind() != Kind::Server) && !self.actions.values().flatten().all(adds_rules) {
-            self.actions.values_mut().for_each(|actions| actions.retain(|action| !adds_rules(action)));
         }
     }
 

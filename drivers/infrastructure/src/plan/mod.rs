@@ -6,6 +6,7 @@
 mod create;
 mod delete;
 mod drift;
+mod priority;
 mod quota;
 mod review;
 
@@ -87,6 +88,8 @@ struct Planner<'a> {
     ledger: Ledger,
     observation: &'a Observation,
     now_ms: u64,
+    /// Holds for the ledger from before this pass.
+    is_starting: bool,
     changes: Vec<Change>,
     actions: BTreeMap<&'static str, Vec<(u64, Action)>>,
     problems: Vec<Problem>,
@@ -98,7 +101,17 @@ impl<'a> Planner<'a> {
         let general = observation.errors.iter().map(|error| Problem { role: None, group: None, message: error.clone() });
         let own = ledger.entries().filter_map(|entry| Some(Problem::of(&entry.role, observation.error(entry)?.clone())));
         let (problems, changes, actions, pending) = (general.chain(own).collect(), Vec::new(), BTreeMap::new(), BTreeSet::new());
-        Self { spec, ledger: ledger.clone(), observation, now_ms, changes, actions, problems, pending }
+        Self {
+            spec,
+            ledger: ledger.clone(),
+            observation,
+            now_ms,
+            is_starting: priority::is_starting(ledger),
+            changes,
+            actions,
+            problems,
+            pending,
+        }
     }
 
     fn change(&mut self, change: Change) -> Result<(), InvalidChange> {

@@ -1,6 +1,7 @@
 //! Single faults, each with the result that a user should see.
 
 use std::{
+    collections::BTreeSet,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -51,15 +52,28 @@ async fn a_cluster_with_volumes_is_built_at_once_left_alone_and_deleted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rules_are_created_beside_the_first_server() {
-    let (world, mut spec) = (World::new(), spec(2));
-    spec.balancer = None;
-    let has = |path: &str| world.link.shared().changes.iter().any(|line| line.contains(path));
-    for _ in 0..10 {
-        world.pass(Some(&spec)).await.unwrap();
-        assert_eq!(has("/security-group-rules"), has("/servers"));
+async fn workers_and_rules_are_requested_one_pass_after_the_master_even_if_that_fails() {
+    for fate in [Fate::Normal, Fate::Rejected(400), Fate::Unreachable, Fate::ResponseLost] {
+        let (world, mut spec, requests) = (World::new(), spec(2), Arc::new(Mutex::new(BTreeSet::new())));
+        spec.balancer = None;
+        // This group's name sorts before the masters'.
+        add_node(&mut spec, "gpu", 0);
+        let seen = Arc::clone(&requests);
+        world.script(move |request, body| {
+            let name = body["server"]["name"].as_str().or(request.line.contains("/security-group-rules").then_some("rules"));
+            seen.lock().unwrap().extend(name.filter(|_| request.changes()).map(str::to_owned));
+            if name == Some("master-0") { fate } else { Fate::Normal }
+        });
+        let mut passes = Vec::new();
+        for _ in 0..10 {
+            world.pass(Some(&spec)).await.unwrap();
+            passes.push(Vec::from_iter(std::mem::take(&mut *requests.lock().unwrap())).join(" "));
+        }
+        let first = passes.iter().position(|names| !names.is_empty()).unwrap();
+        assert_eq!(passes[first], "master-0", "{fate:?}");
+        // The next pass may also retry the master.
+        assert_eq!(passes[first + 1].replace("master-0 ", ""), "gpu-0 rules worker-0 worker-1", "{fate:?}");
     }
-    assert!(has("/servers"));
 }
 
 #[tokio::test(start_paused = true)]
