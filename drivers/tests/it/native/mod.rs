@@ -130,6 +130,9 @@ async fn a_node_that_cannot_boot_gives_its_cause() {
 
     let mut world = World::new(1, 1).await;
     world.nodes_join = false;
+    // The master starts a pass earlier, so its deadline would pass alone.
+    start_servers(&world).await;
+    world.store.log().now_ms += 60_000;
     let reason = world.create().await.unwrap_err();
     assert!(reason.starts_with("master-000000, minion-000000: it has not reached https://api.test/v1/join within 60 s"), "{reason}");
     // The retry starts over, because the worker may have joined the first master.
