@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use crate::{cargo, files, services::openstack::OpenStack};
+use crate::{cargo, files, machines::programs, services::openstack::OpenStack};
 
 /// `JEROBOAM_BINARY` names a release build to measure instead of this clone's.
 pub(crate) fn bench(arguments: &[&str]) -> Result<()> {
@@ -12,12 +12,13 @@ pub(crate) fn bench(arguments: &[&str]) -> Result<()> {
             .run()
             .map(|()| files::target("release/jeroboam"))?,
     };
-    // The loads come from wrk, so the program that starts them needs no release build.
+    // The load generator is optimised in the dev profile too.
     cargo::build(&["bench"])?;
     let (bench, cloud) = (cargo::program("bench"), OpenStack::shared()?);
     let started = (arguments.first() == Some(&"peer")).then(|| cloud.up(&["neutron", "glance", "nova", "magnum"])).transpose()?;
     let variables = started.as_ref().map(|_| cloud.variables()).unwrap_or_default();
-    cmd!("{bench} {arguments...} --jeroboam {member}").envs(&variables).limit(6 * 3600).run()
+    let etcd = programs::etcd()?;
+    cmd!("{bench} {arguments...} --jeroboam {member} --etcd {etcd}/usr/bin/etcd").envs(&variables).limit(6 * 3600).run()
 }
 
 /// These tests print times and check nothing, so the other suites leave them out.

@@ -11,10 +11,13 @@ pub(crate) struct Arguments {
     /// The jeroboam binary [default: next to this one]
     #[arg(long, global = true, value_name = "FILE")]
     pub jeroboam: Option<PathBuf>,
+    /// The etcd binary
+    #[arg(long, global = true, value_name = "FILE", default_value = "etcd")]
+    pub etcd: PathBuf,
     /// Duration of each load on each system, in seconds
     #[arg(long, global = true, env = "BENCH_SECONDS", default_value_t = 8, value_parser = RangedU64ValueParser::<u32>::new().range(1..=3600))]
     pub seconds: u32,
-    /// Total connections over all members; a comma-separated list
+    /// Requests in flight over all members; a comma-separated list
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256], value_parser = RangedU64ValueParser::<u32>::new().range(1..=4096))]
     pub connections: Vec<u32>,
     /// Write charts as SVG files to this directory

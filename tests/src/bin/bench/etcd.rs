@@ -1,23 +1,26 @@
-//! A three-node etcd from Debian with mutual TLS between its members.
+//! A three-node etcd with its default settings, and mutual TLS between its members.
 
 use std::{
-    path::{Path, PathBuf},
+    path::Path,
     process::{Command, Stdio},
     time::{Duration, Instant},
 };
 
-use crate::{Peer, Process, Result};
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use load::Call;
+use serde_json::{Value, json};
+
+use crate::{Peer, Process, READ_OBJECTS, Result, jeroboam};
 
 const CLIENT_PORTS: [u16; 3] = [23791, 23792, 23793];
 const PEER_PORTS: [u16; 3] = [23801, 23802, 23803];
 
 pub(crate) struct Cluster {
-    scripts: PathBuf,
     members: Vec<Process>,
 }
 
 impl Cluster {
-    pub(crate) fn start(root: &Path, directory: &Path) -> Result<Self> {
+    pub(crate) fn start(program: &Path, directory: &Path) -> Result<Self> {
         let directory = directory.join("etcd");
         std::fs::create_dir_all(&directory)?;
         let tls = tls(&directory)?;
@@ -26,7 +29,7 @@ impl Cluster {
         for (index, (client, peer)) in CLIENT_PORTS.iter().zip(PEER_PORTS).enumerate() {
             let log = std::fs::File::create(directory.join(format!("e{index}.log")))?;
             members.push(Process(
-                Command::new("etcd")
+                Command::new(program)
                     .args(["--name", &format!("e{index}"), "--data-dir"])
                     .arg(directory.join(format!("e{index}")))
                     .args(["--listen-client-urls", &format!("http://127.0.0.1:{client}")])
@@ -40,18 +43,34 @@ impl Cluster {
                     .stdin(Stdio::null())
                     .stdout(Stdio::null())
                     .stderr(log)
-                    .spawn()?,
+                    .spawn()
+                    .map_err(|error| format!("failed to start {}: {error}", program.display()))?,
             ));
         }
-        let cluster = Self { scripts: root.join("bench"), members };
+        let cluster = Self { members };
         cluster.wait_until_healthy()?;
         Ok(cluster)
+    }
+
+    /// Returns the version that the servers report.
+    pub(crate) fn version(&self) -> Result<String> {
+        let versions: Value = serde_json::from_str(&jeroboam::get(&format!("http://{}/version", self.endpoints()[0]))?)?;
+        Ok(versions["etcdserver"].as_str().ok_or("etcd reports no version")?.to_owned())
+    }
+
+    /// Queries all keys through the JSON gateway, with these options.
+    fn range(&self, mut request: Value) -> Result<Value> {
+        (request["key"], request["range_end"]) = ("AA==".into(), "AA==".into());
+        let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(60)).build()?;
+        let request = http.post(format!("http://{}/v3/kv/range", self.endpoints()[0])).json(&request);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        Ok(runtime.block_on(async { request.send().await?.error_for_status()?.json().await })?)
     }
 
     fn wait_until_healthy(&self) -> Result<()> {
         let end = Instant::now() + Duration::from_secs(30);
         for endpoint in self.endpoints() {
-            while !crate::jeroboam::get(&format!("http://{endpoint}/health")).is_ok_and(|text| text.contains("true")) {
+            while !jeroboam::get(&format!("http://{endpoint}/health")).is_ok_and(|text| text.contains("true")) {
                 if Instant::now() > end {
                     return Err("etcd did not become healthy within 30 s".into());
                 }
@@ -64,7 +83,7 @@ impl Cluster {
 
 /// Writes a CA and one certificate for all three members.
 fn tls(directory: &Path) -> Result<Vec<String>> {
-    let (authority, certificate, key) = crate::jeroboam::peer_certificate()?;
+    let (authority, certificate, key) = jeroboam::peer_certificate()?;
     let mut arguments = Vec::new();
     for (flag, name, text) in [
         ("--peer-trusted-ca-file", "ca.pem", authority),
@@ -77,14 +96,6 @@ fn tls(directory: &Path) -> Result<Vec<String>> {
     }
     arguments.push("--peer-client-cert-auth".to_owned());
     Ok(arguments)
-}
-
-/// A thousand keys of the second run, which every run has written.
-const READ_KEYS: u32 = 1000;
-
-/// Returns the four digits that distinguish runs and members.
-fn prefix(run: u32, member: usize) -> String {
-    format!("{run:02}{member:02}")
 }
 
 impl Peer for Cluster {
@@ -100,22 +111,19 @@ impl Peer for Cluster {
         self.members.iter().map(|member| member.0.id()).collect()
     }
 
-    fn create(&self, run: u32, member: usize, _keyed: bool) -> (PathBuf, Vec<String>) {
-        // 520 bytes in base64: as much as the stored record of one of our templates.
-        (self.scripts.join("etcd_put.lua"), vec![prefix(run, member), "QUJD".repeat(130)])
+    fn create(&self, _keyed: bool) -> Call {
+        Call::EtcdPut(jeroboam::template(load::NAME))
     }
 
-    fn read(&self) -> Result<(PathBuf, Vec<String>)> {
-        Ok((self.scripts.join("etcd_range.lua"), vec![prefix(1, 0), READ_KEYS.to_string()]))
+    fn read(&self) -> Result<Call> {
+        let page = self.range(json!({"keys_only": true, "limit": READ_OBJECTS}))?;
+        let keys = page["kvs"].as_array().into_iter().flatten().map(|pair| BASE64.decode(pair["key"].as_str().unwrap_or_default()));
+        Ok(Call::EtcdRange(keys.collect::<std::result::Result<_, _>>()?))
     }
 
     fn count(&self) -> Result<u64> {
-        let body = r#"{"key":"AA==","range_end":"AA==","count_only":true}"#;
-        let url = format!("http://127.0.0.1:{}/v3/kv/range", CLIENT_PORTS[0]);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let text = runtime.block_on(async { reqwest::Client::new().post(url).body(body).send().await?.text().await })?;
-        let answer: serde_json::Value = serde_json::from_str(&text)?;
-        Ok(answer["count"].as_str().and_then(|count| count.parse().ok()).ok_or_else(|| format!("no count in etcd's response: {text}"))?)
+        let response = self.range(json!({"count_only": true}))?;
+        Ok(response["count"].as_str().ok_or_else(|| format!("no count in etcd's response: {response}"))?.parse()?)
     }
 
     fn write(&self, http: &reqwest::Client, member: usize) -> reqwest::RequestBuilder {

@@ -1,13 +1,10 @@
 //! Compares the time from `kill -9` of the leader to the next acknowledged write with etcd's, both with their default timeouts.
 
-use std::{
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
 
-use crate::{Peer, Result, etcd, goal::Goal, jeroboam};
+use crate::{Peer, Result, arguments::Arguments, etcd, goal::Goal, jeroboam, stall};
 
 /// Each round starts both systems anew.
 const ROUNDS: usize = 9;
@@ -16,15 +13,20 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Prints the table and returns the goal.
-pub(crate) fn run(given: Option<&Path>, root: &Path) -> Result<Vec<Goal>> {
+pub(crate) fn run(arguments: &Arguments) -> Result<Vec<Goal>> {
     let (mut theirs, mut ours) = (Vec::new(), Vec::new());
     for round in 1..=ROUNDS {
         eprintln!("bench: failover {round} of {ROUNDS} …");
-        let directory = tempfile::tempdir()?;
-        theirs.push(measure(&mut etcd::Cluster::start(root, directory.path())?)?);
-        let mut members = jeroboam::Cluster::start(given, root, directory.path(), jeroboam::Settings::default())?;
-        members.wait_for_voters()?;
-        ours.push(measure(&mut members)?);
+        theirs.push(stall::repeat(|| {
+            let directory = tempfile::tempdir()?;
+            measure(&mut etcd::Cluster::start(&arguments.etcd, directory.path())?)
+        })?);
+        ours.push(stall::repeat(|| {
+            let directory = tempfile::tempdir()?;
+            let mut members = jeroboam::Cluster::start(arguments.jeroboam.as_deref(), directory.path(), jeroboam::Settings::default())?;
+            members.wait_for_voters()?;
+            measure(&mut members)
+        })?);
     }
     println!("| Failover after `kill -9`, {ROUNDS} rounds | Shortest ms | Median ms | Longest ms |\n|---|---|---|---|");
     for (name, times) in [("etcd", &mut theirs), ("Jeroboam", &mut ours)] {

@@ -1,23 +1,21 @@
 //! Runs Jeroboam members as in production: mutual TLS between members, a token file or Keystone, and RocksDB on disk.
 
 use std::{
-    io::Write,
     path::{Path, PathBuf},
     process::{Command, Output, Stdio},
     time::{Duration, Instant},
 };
 
 use certificates::{CertificateAuthority, Request};
+use load::{Call, Rest};
 use raft::platform::{OsRandom, RandomSource as _};
 
-use crate::{Peer, Process, Result};
+use crate::{Peer, Process, READ_OBJECTS, Result};
 
 /// The token of the project that is measured.
 pub(crate) const TOKEN: &str = "bench-token";
 /// The token of another project, whose objects are interleaved with those of the first.
 pub(crate) const NEIGHBOUR: &str = "neighbour-token";
-/// Objects that reads choose from.
-const READ_IDS: usize = 1000;
 /// The time limit for a member to become ready. One that joins may first receive a large snapshot.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -47,7 +45,6 @@ impl Default for Settings {
 }
 
 pub(crate) struct Cluster {
-    scripts: PathBuf,
     directory: PathBuf,
     settings: Settings,
     members: Vec<Process>,
@@ -62,7 +59,7 @@ fn program(given: Option<&Path>) -> Result<PathBuf> {
 }
 
 impl Cluster {
-    pub(crate) fn start(given: Option<&Path>, root: &Path, directory: &Path, settings: Settings) -> Result<Self> {
+    pub(crate) fn start(given: Option<&Path>, directory: &Path, settings: Settings) -> Result<Self> {
         let (program, directory) = (program(given)?, directory.join(&settings.name));
         std::fs::create_dir_all(&directory)?;
         let pki = directory.join("pki");
@@ -75,7 +72,7 @@ impl Cluster {
         };
         std::fs::write(directory.join("tokens.toml"), token(TOKEN, "bench") + &token(NEIGHBOUR, "neighbour"))?;
         let ports = settings.ports.clone();
-        let mut cluster = Self { scripts: root.join("bench"), directory, settings, members: Vec::new(), program, restored: None };
+        let mut cluster = Self { directory, settings, members: Vec::new(), program, restored: None };
         for (position, port) in ports.into_iter().enumerate() {
             let entry = match (position, &cluster.settings.backup) {
                 (0, None) => vec!["--bootstrap".to_owned()],
@@ -170,25 +167,21 @@ impl Cluster {
     pub(crate) fn endpoint(&self, member: usize) -> String {
         format!("127.0.0.1:{}", self.settings.ports.get(member).copied().unwrap_or_default())
     }
+}
 
-    /// Returns the directory of the `wrk` scripts.
-    pub(crate) fn scripts(&self) -> &Path {
-        &self.scripts
-    }
+/// Returns a typical template as JSON.
+pub(crate) fn template(name: &str) -> String {
+    serde_json::json!({"name": name, "flavor_id": "m1.small", "master_flavor_id": null, "image_id": "fedora-21-atomic",
+        "keypair_id": "testkey", "external_network_id": "ext-1", "fixed_network": null, "network_driver": null, "volume_driver": null,
+        "dns_nameserver": "8.8.8.8", "docker_volume_size": 1, "coe": "swarm", "http_proxy": null, "https_proxy": null, "no_proxy": null,
+        "labels": {"tier": "bench", "zone": "az-1"}, "tls_disabled": false, "public": false, "registry_enabled": false})
+    .to_string()
+}
 
-    /// Ids of objects to read, one a line.
-    fn ids(&self) -> Result<PathBuf> {
-        let file = self.directory.join("ids");
-        if !file.exists() {
-            let page: serde_json::Value =
-                serde_json::from_str(&get(&format!("http://{}/v1/baymodels?limit={READ_IDS}", self.endpoint(0)))?)?;
-            let mut ids = std::fs::File::create(&file)?;
-            for object in page["baymodels"].as_array().into_iter().flatten() {
-                writeln!(ids, "{}", object["uuid"].as_str().unwrap_or_default())?;
-            }
-        }
-        Ok(file)
-    }
+/// Returns the request that creates a [`template`].
+pub(crate) fn create(token: &str, name: &str) -> Rest {
+    let headers = vec![("x-auth-token", token.to_owned())];
+    Rest { paths: vec!["/v1/baymodels".to_owned()], headers, body: Some(template(name)), keyed: false }
 }
 
 fn tail(log: &str) -> String {
@@ -242,15 +235,16 @@ impl Peer for Cluster {
         self.members.iter().map(|member| member.0.id()).collect()
     }
 
-    fn create(&self, run: u32, member: usize, keyed: bool) -> (PathBuf, Vec<String>) {
-        (
-            self.scripts.join("create.lua"),
-            vec![TOKEN.to_owned(), format!("b{run}m{member}"), if keyed { "keyed" } else { "plain" }.to_owned()],
-        )
+    fn create(&self, keyed: bool) -> Call {
+        Call::Rest(Rest { keyed, ..create(TOKEN, load::NAME) })
     }
 
-    fn read(&self) -> Result<(PathBuf, Vec<String>)> {
-        Ok((self.scripts.join("read.lua"), vec![TOKEN.to_owned(), self.ids()?.display().to_string()]))
+    fn read(&self) -> Result<Call> {
+        let page: serde_json::Value =
+            serde_json::from_str(&get(&format!("http://{}/v1/baymodels?limit={READ_OBJECTS}", self.endpoint(0)))?)?;
+        let ids = page["baymodels"].as_array().into_iter().flatten().filter_map(|template| template["uuid"].as_str());
+        let paths = ids.map(|id| format!("/v1/baymodels/{id}")).collect();
+        Ok(Call::Rest(Rest { paths, headers: vec![("x-auth-token", TOKEN.to_owned())], ..Rest::default() }))
     }
 
     fn count(&self) -> Result<u64> {

@@ -6,15 +6,15 @@ use std::{
     time::{Duration, Instant},
 };
 
+use load::Call;
 use tokio::runtime::Runtime;
 
 use crate::{
     Peer as _, Result,
     goal::Goal,
-    jeroboam::{Cluster, NEIGHBOUR, Settings, TOKEN},
+    jeroboam::{self, Cluster, NEIGHBOUR, Settings, TOKEN},
     lists::ask::Client,
-    load::Load,
-    usage,
+    measure, stall, usage,
 };
 
 /// The name of all templates.
@@ -30,9 +30,9 @@ struct Member {
 }
 
 /// Prints the table and returns the goals.
-pub(crate) fn run(given: Option<&Path>, root: &Path) -> Result<Vec<Goal>> {
+pub(crate) fn run(given: Option<&Path>) -> Result<Vec<Goal>> {
     let directory = tempfile::tempdir()?;
-    let cluster = Cluster::start(given, root, directory.path(), Settings { ports: vec![24511], ..Settings::default() })?;
+    let cluster = Cluster::start(given, directory.path(), Settings { ports: vec![24511], ..Settings::default() })?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(Client::new(&cluster.endpoint(0))?.make(TOKEN, NAME))?;
     let mut member = Member { cluster, templates: 0, http: client()?, runtime };
@@ -54,19 +54,19 @@ impl Member {
     /// Grows to this many templates. Returns the time of a lookup, that of the slowest `/livez`, and the memory.
     fn measure(&mut self, templates: u64) -> Result<(f64, f64, f64)> {
         eprintln!("bench: creating templates up to {templates} …");
+        let load = measure::load(self.cluster.endpoints(), Call::Rest(jeroboam::create(NEIGHBOUR, NAME)), 256, 1);
         while self.templates < templates {
-            let script = (self.cluster.scripts().join("create.lua"), [NEIGHBOUR, NAME, "same-name"].map(str::to_owned).into());
-            let load = Load { endpoints: self.cluster.endpoints(), scripts: vec![script], connections: 256, seconds: 1 };
-            let measured = load.put_on(&self.cluster.pids())?;
-            if measured.errors > 0 || measured.requests == 0 {
-                return Err(format!("{} creates failed and {} succeeded", measured.errors, measured.requests).into());
-            }
-            self.templates += measured.requests;
+            stall::repeat(|| {
+                let report = load.run()?;
+                self.templates += report.successes();
+                report.first_error.map_or(Ok(()), |cause| Err(format!("{} creates failed: {cause}", report.errors).into()))
+            })?;
         }
-        // The member has closed the idle connections meanwhile.
-        self.http = client()?;
-        let lookup = self.runtime.block_on(self.lookups())?;
-        let (list, livez) = self.runtime.block_on(self.list_and_probe())?;
+        let (lookup, (list, livez)) = stall::repeat(|| {
+            // The member has closed the idle connections meanwhile.
+            self.http = client()?;
+            Ok((self.runtime.block_on(self.lookups())?, self.runtime.block_on(self.list_and_probe())?))
+        })?;
         let memory = usage::resident_mib(&self.cluster.pids())?;
         println!("| {} | {lookup:.2} | {list:.0} | {livez:.1} | {memory} |", self.templates);
         Ok((lookup, livez, memory as f64))

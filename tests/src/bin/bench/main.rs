@@ -11,22 +11,27 @@ mod goal;
 mod jeroboam;
 mod large;
 mod lists;
-mod load;
+mod measure;
 mod peer;
 mod plot;
+mod stall;
 mod table;
 mod throughput;
 mod usage;
 
-use std::{path::PathBuf, process::ExitCode, time::Duration};
+use std::{process::ExitCode, time::Duration};
 
 use arguments::{Arguments, Benchmark, Capacity};
 use clap::Parser;
+use load::Call;
 
 /// An error message that ends the run.
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-/// Something under load: three servers behind HTTP.
+/// The number of objects that reads choose from.
+const READ_OBJECTS: usize = 1000;
+
+/// A system under load: three servers.
 trait Peer {
     /// Returns the system's name in the table.
     fn name(&self) -> &'static str;
@@ -34,10 +39,10 @@ trait Peer {
     fn endpoints(&self) -> Vec<String>;
     /// Process ids of all its servers.
     fn pids(&self) -> Vec<u32>;
-    /// Returns the script and arguments that create objects through `member` in run `run`, with idempotency keys if it has such.
-    fn create(&self, run: u32, member: usize, keyed: bool) -> (PathBuf, Vec<String>);
-    /// Returns the script and arguments that read the created objects.
-    fn read(&self) -> Result<(PathBuf, Vec<String>)>;
+    /// Returns the request that creates an object, with an idempotency key if the system has such.
+    fn create(&self, keyed: bool) -> Call;
+    /// Returns the request that reads one of [`READ_OBJECTS`] created objects.
+    fn read(&self) -> Result<Call>;
     /// Fetches the final number of objects from a member.
     fn count(&self) -> Result<u64>;
     /// Returns one durable write through `member`.
@@ -87,24 +92,23 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> Result<()> {
-    // The load scripts are in this crate's directory.
-    let (root, given) = (&testkit::checkout("tests"), arguments.jeroboam.as_deref());
+    let given = arguments.jeroboam.as_deref();
     let goals = match &arguments.what {
         None if !arguments.only_creates => {
-            let mut goals = throughput::run(arguments, root)?;
-            goals.extend(failover::run(given, root)?);
-            goals.extend(large::run(given, root)?);
-            goals.extend(conduct::capacity::run(arguments, root, &Capacity::default())?);
+            let mut goals = throughput::run(arguments)?;
+            goals.extend(failover::run(arguments)?);
+            goals.extend(large::run(given)?);
+            goals.extend(conduct::capacity::run(arguments, &Capacity::default())?);
             goals
         }
-        None | Some(Benchmark::Throughput) => throughput::run(arguments, root)?,
-        Some(Benchmark::Failover) => failover::run(given, root)?,
-        Some(Benchmark::Large) => large::run(given, root)?,
-        Some(Benchmark::Capacity(plan)) => conduct::capacity::run(arguments, root, plan)?,
-        Some(Benchmark::Fleet { clusters, members }) => return conduct::fleet::run(given, root, *clusters, *members),
-        Some(Benchmark::Lists) => return lists::run(given, root),
-        Some(Benchmark::Backup { objects, members }) => return backup::run(given, root, *objects, *members),
-        Some(Benchmark::Peer) => return peer::run(arguments, root),
+        None | Some(Benchmark::Throughput) => throughput::run(arguments)?,
+        Some(Benchmark::Failover) => failover::run(arguments)?,
+        Some(Benchmark::Large) => large::run(given)?,
+        Some(Benchmark::Capacity(plan)) => conduct::capacity::run(arguments, plan)?,
+        Some(Benchmark::Fleet { clusters, members }) => return conduct::fleet::run(given, *clusters, *members),
+        Some(Benchmark::Lists) => return lists::run(given),
+        Some(Benchmark::Backup { objects, members }) => return backup::run(given, *objects, *members),
+        Some(Benchmark::Peer) => return peer::run(arguments),
     };
     println!("{}", goal::markdown(&goals));
     Ok(())

@@ -1,6 +1,6 @@
 //! Renders the comparison with etcd as a Markdown table.
 
-use crate::load::Measured;
+use crate::measure::Measured;
 
 /// A kind of load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ impl Kind {
 /// The results of one load on both systems.
 pub(crate) struct Row {
     pub kind: Kind,
-    /// Connections in total.
+    /// Requests in flight in total.
     pub connections: u32,
     /// etcd's side.
     pub etcd: Measured,
@@ -39,16 +39,18 @@ pub(crate) fn created(rows: &[Row]) -> [u64; 2] {
 }
 
 /// Renders the rows as Markdown.
-pub(crate) fn markdown(rows: &[Row], seconds: u32) -> String {
+pub(crate) fn markdown(rows: &[Row], seconds: u32, etcd_version: &str) -> String {
     let mut text = format!(
-        "Three members each, mutual TLS between members on both sides, {seconds} s per cell, all servers and wrk on the same {} cores; per cell etcd / Jeroboam.\n\n\
-         | load | connections | rate per s | ratio | p50 ms | p99 ms | CPU µs per op | memory MiB | errors |\n|---|---|---|---|---|---|---|---|---|\n",
+        "Three members each, mutual TLS between members on both sides, {seconds} s per cell, all servers and the load generator on the same \
+         {} cores; per cell etcd {etcd_version} over gRPC / Jeroboam.\n\n\
+         | load | in flight | rate per s | ratio | p50 ms | p99 ms | CPU µs per op | generator's µs | memory MiB | errors |\n\
+         |---|---|---|---|---|---|---|---|---|---|\n",
         std::thread::available_parallelism().map_or(0, usize::from),
     );
     for row in rows {
         let (etcd, ours) = (&row.etcd, &row.ours);
         text.push_str(&format!(
-            "| {} | {} | {:.0} / {:.0} | **{:.2}** | {:.2} / {:.2} | {:.1} / {:.1} | {:.0} / {:.0} | {} / {} | {} / {} |\n",
+            "| {} | {} | {:.0} / {:.0} | **{:.2}** | {:.2} / {:.2} | {:.1} / {:.1} | {:.0} / {:.0} | {:.0} / {:.0} | {} / {} | {} / {} |\n",
             row.kind.name(),
             row.connections,
             etcd.rate,
@@ -60,6 +62,8 @@ pub(crate) fn markdown(rows: &[Row], seconds: u32) -> String {
             ours.p99,
             etcd.cpu_us,
             ours.cpu_us,
+            etcd.generator_us,
+            ours.generator_us,
             etcd.mib,
             ours.mib,
             etcd.errors,

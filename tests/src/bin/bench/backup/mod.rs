@@ -44,7 +44,7 @@ struct Saved {
 }
 
 /// Runs the benchmark and prints its table.
-pub(crate) fn run(given: Option<&Path>, root: &Path, objects: u64, members: usize) -> Result<()> {
+pub(crate) fn run(given: Option<&Path>, objects: u64, members: usize) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let (seed, file) = (directory.path().join("seed.backup"), directory.path().join("saved.backup"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -56,7 +56,7 @@ pub(crate) fn run(given: Option<&Path>, root: &Path, objects: u64, members: usiz
     settings.ports.truncate(members);
     // While these are off, only root may have the peak of its memory counted afresh.
     settings.set.push("runtime.core_dumps=true".to_owned());
-    let old = Cluster::start(given, root, directory.path(), settings.clone())?;
+    let old = Cluster::start(given, directory.path(), settings.clone())?;
     std::fs::remove_file(seed)?;
     old.wait_for_voters()?;
     eprintln!("bench: saving a backup under load …");
@@ -73,7 +73,7 @@ pub(crate) fn run(given: Option<&Path>, root: &Path, objects: u64, members: usiz
     eprintln!("bench: restoring it …");
     settings.ports.truncate(1);
     let began = Instant::now();
-    let new = Cluster::start(given, root, directory.path(), Settings { backup: Some(file.clone()), first: RESTORED, ..settings })?;
+    let new = Cluster::start(given, directory.path(), Settings { backup: Some(file.clone()), first: RESTORED, ..settings })?;
     let serving = check_restored(&runtime, new, &file, &saved, objects)? - began;
     println!("| From the restore's start to an acknowledged write | {serving:.1?} |");
     println!("| Digest of the backup and of the restored state | {} |", saved.description["digest"]);

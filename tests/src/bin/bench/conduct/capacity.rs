@@ -6,7 +6,7 @@
 //! The work that a virtual machine gets done per second of CPU time changes by tens of percent within minutes. Each group therefore runs
 //! at the same time as a group of the base size, with as many clusters per member, and is compared only with that one.
 
-use std::{io::ErrorKind, path::Path, time::Duration};
+use std::{io::ErrorKind, time::Duration};
 
 use super::{Group, Observed, leader_and_others, quota::Quotas};
 use crate::{
@@ -14,6 +14,7 @@ use crate::{
     arguments::{Arguments, Capacity},
     goal::Goal,
     plot::Plot,
+    stall,
 };
 
 /// A short interval, so that a few thousand clusters use up a member. The capacity grows in proportion to it.
@@ -50,11 +51,11 @@ impl Passed {
 }
 
 /// Prints the table and returns the goals.
-pub(crate) fn run(arguments: &Arguments, root: &Path, plan: &Capacity) -> Result<Vec<Goal>> {
+pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
     let (&base, sizes) = plan.members.split_first().filter(|(_, sizes)| !sizes.is_empty()).ok_or("--members needs at least two sizes")?;
     let mut pairs = Vec::new();
     for &members in sizes {
-        let start = |slots| Group::start(arguments.jeroboam.as_deref(), root, slots, INTERVAL);
+        let start = |slots| Group::start(arguments.jeroboam.as_deref(), slots, INTERVAL);
         let mut groups = [start(0..base)?, start(base..base + members)?];
         let quotas = match Quotas::new(&groups.iter().flat_map(|group| group.members.pids()).collect::<Vec<_>>()) {
             Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) => {
@@ -94,11 +95,14 @@ fn climb(groups: &mut [Group; 2], quotas: &Quotas, percent: u32) -> Result<[Pass
             groups[side].grow(each * groups[side].members.size())?;
         }
         quotas.set(Some(percent))?;
-        // A gap that began during the creates would count otherwise.
-        crate::pause(groups[0].gap_limit());
         let (mut busiest, mut late) = (0.0_f64, climbing.clone());
         for _ in 0..2 {
-            for (side, observed) in Group::observe(groups, 3)?.into_iter().enumerate().filter(|(side, _)| climbing.contains(side)) {
+            let observed = stall::repeat(|| {
+                // A gap that began during the creates or a stall would count otherwise.
+                crate::pause(groups[0].gap_limit());
+                Group::observe(groups, 3)
+            })?;
+            for (side, observed) in observed.into_iter().enumerate().filter(|(side, _)| climbing.contains(side)) {
                 let (group, used) = (&groups[side], observed.cores.iter().copied().fold(0.0, f64::max) * 100.0 / f64::from(percent));
                 let (members, clusters, on_time) = (group.members.size(), group.clusters, observed.window.on_time);
                 eprintln!("bench: {members} members, {clusters} clusters: {on_time} on time, {:.0}% of the quota", used * 100.0);

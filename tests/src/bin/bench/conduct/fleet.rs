@@ -6,14 +6,14 @@ use std::{
 };
 
 use super::{Group, leader_and_others, wait_until};
-use crate::{Peer as _, Result, jeroboam, usage};
+use crate::{Peer as _, Result, jeroboam, stall, usage};
 
 /// The default of `conductor.poll_max`.
 const INTERVAL: Duration = Duration::from_secs(60);
 
 /// Prints the table.
-pub(crate) fn run(given: Option<&Path>, root: &Path, clusters: usize, members: u16) -> Result<()> {
-    let mut group = Group::start(given, root, 0..members, INTERVAL)?;
+pub(crate) fn run(given: Option<&Path>, clusters: usize, members: u16) -> Result<()> {
+    let mut group = Group::start(given, 0..members, INTERVAL)?;
     let (pids, leader, began) = (group.members.pids(), group.members.leader()?, Instant::now());
     println!("| {clusters} clusters on {members} members | Result |\n|---|---|");
     let cpu = Group::cpu_of(&pids, || group.grow(clusters))?;
@@ -22,7 +22,7 @@ pub(crate) fn run(given: Option<&Path>, root: &Path, clusters: usize, members: u
     let per_create = |seconds: f64| seconds * 1e3 / clusters as f64;
     println!("| CPU ms per create: leader / each other member | {:.2} / {:.2} |", per_create(own), per_create(others));
 
-    let observed = Group::observe(std::slice::from_ref(&group), 1)?.remove(0);
+    let observed = stall::repeat(|| Group::observe(std::slice::from_ref(&group), 1))?.remove(0);
     let (own, others) = leader_and_others(&observed.cores, group.members.leader()?);
     println!("| Polled on time | {} clusters, {:.0} polls/s |", observed.window.on_time, observed.window.polls as f64 / observed.seconds);
     println!("| Changes of owner | {} |", observed.window.moves);

@@ -52,7 +52,7 @@ struct Observed {
 
 impl Group {
     /// Starts a member in each of these slots, which select the ports.
-    fn start(given: Option<&Path>, root: &Path, slots: Range<u16>, interval: Duration) -> Result<Self> {
+    fn start(given: Option<&Path>, slots: Range<u16>, interval: Duration) -> Result<Self> {
         let (directory, engine) = (tempfile::tempdir()?, Engine::start()?);
         let set = vec![
             format!("drivers.docker.endpoint=tcp://{}", engine.address),
@@ -62,7 +62,7 @@ impl Group {
             "api.default_quota=1000000".to_owned(),
         ];
         let ports = slots.map(|slot| 24511 + 10 * slot).collect();
-        let members = Cluster::start(given, root, directory.path(), Settings { ports, set, ..Settings::default() })?;
+        let members = Cluster::start(given, directory.path(), Settings { ports, set, ..Settings::default() })?;
         members.wait_for_voters()?;
         let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(60)).build()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -28,11 +28,11 @@ const ROUNDS: usize = 200;
 const PORT: u16 = 24611;
 
 /// Fills the stores, asks for the pages, prints the table.
-pub(crate) fn run(given: Option<&Path>, root: &Path) -> Result<()> {
+pub(crate) fn run(given: Option<&Path>) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let mut stores = Vec::new();
     for (place, size) in SIZES.into_iter().enumerate() {
-        stores.push(Store::open(given, root, directory.path(), size, PORT + 10 * u16::try_from(place)?)?);
+        stores.push(Store::open(given, directory.path(), size, PORT + 10 * u16::try_from(place)?)?);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let rows = runtime.block_on(measure(&mut stores))?;

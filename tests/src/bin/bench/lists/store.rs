@@ -29,11 +29,11 @@ pub(super) struct Store {
 
 impl Store {
     /// Starts its member.
-    pub(super) fn open(given: Option<&Path>, root: &Path, directory: &Path, size: usize, port: u16) -> Result<Self> {
+    pub(super) fn open(given: Option<&Path>, directory: &Path, size: usize, port: u16) -> Result<Self> {
         let mut settings = Settings { name: format!("store-{size}"), ports: vec![port], ..Settings::default() };
         // While these are off, only root may have the peak of its memory counted afresh.
         settings.set.push("runtime.core_dumps=true".to_owned());
-        let cluster = Cluster::start(given, root, directory, settings)?;
+        let cluster = Cluster::start(given, directory, settings)?;
         let client = Client::new(&cluster.endpoint(0))?;
         Ok(Self { size, cluster, client, by_creation: Vec::new(), by_name: Vec::new() })
     }

@@ -11,7 +11,7 @@ mod recorded;
 mod table;
 mod work;
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
 use jepsen::{
     Clock, RandomSource,
@@ -26,15 +26,13 @@ use crate::{
     Peer, Result,
     arguments::Arguments,
     jeroboam::{Cluster, Settings},
-    usage,
+    measure, stall, usage,
 };
 
 /// Connections in total, over all members.
 const CONNECTIONS: [u32; 3] = [1, 16, 64];
 /// The duration of a cluster load in seconds, not counting the wait for its operations.
 const CLUSTER_SECONDS: u32 = 4;
-/// Seconds of a load on Magnum, at least: so that the requests which are cut off at its end count for little.
-const MAGNUM_SECONDS: u32 = 10;
 /// The members idle for this long before their idle memory is measured.
 const IDLE: Duration = Duration::from_secs(3);
 
@@ -50,7 +48,7 @@ struct Fixture {
 }
 
 /// Starts everything, puts the loads on, prints the table.
-pub(crate) fn run(arguments: &Arguments, root: &Path) -> Result<()> {
+pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let keystone = runtime.block_on(Keystone::prepare())?;
@@ -68,16 +66,16 @@ pub(crate) fn run(arguments: &Arguments, root: &Path) -> Result<()> {
     let ports = vec![24711, 24721, 24731];
     eprintln!("bench: starting three members with Keystone at {}", keystone.url());
     let settings = Settings { name: "peer".to_owned(), ports, tokens: false, set: set.to_vec(), ..Settings::default() };
-    let cluster = Cluster::start(arguments.jeroboam.as_deref(), root, directory.path(), settings)?;
+    let cluster = Cluster::start(arguments.jeroboam.as_deref(), directory.path(), settings)?;
     let fixture = Fixture { cluster, keystone, runtime, seconds: arguments.seconds, engine };
     std::thread::park_timeout(IDLE);
     let idle = usage::resident_mib(&fixture.cluster.pids())?;
     let (mut rows, mut theirs, magnum) = (Vec::new(), Vec::new(), Magnum::find());
     // Create templates first, because the reads need them.
     for kind in [Kind::MakeTemplate, Kind::Get, Kind::List, Kind::MakeCluster] {
-        for (run, connections) in CONNECTIONS.into_iter().enumerate() {
+        for connections in CONNECTIONS {
             eprintln!("bench: {}, {connections} connections …", kind.words());
-            rows.push(fixture.load(kind, run, connections)?);
+            rows.push(fixture.load(kind, connections)?);
             if let Some(magnum) = magnum.as_ref().filter(|_| matches!(kind, Kind::Get | Kind::List)) {
                 theirs.push(fixture.load_magnum(magnum, kind, connections)?);
             }
@@ -98,29 +96,23 @@ pub(crate) fn run(arguments: &Arguments, root: &Path) -> Result<()> {
 
 impl Fixture {
     fn load_magnum(&self, magnum: &Magnum, kind: Kind, connections: u32) -> Result<Row> {
-        let endpoints = vec![magnum.endpoint.clone()];
-        let api = work::Members::new(&endpoints, &self.runtime.block_on(self.keystone.token())?)?;
-        let scripts = self.runtime.block_on(work::scripts(&api, self.cluster.scripts(), kind, 0))?;
-        let seconds = self.seconds.max(MAGNUM_SECONDS);
-        let measured = crate::load::Load { endpoints, scripts, connections, seconds }.put_on(&[magnum.pid])?;
-        // This waits behind the outstanding requests, which must not overlap with the next load.
-        self.runtime.block_on(api.ask("/v1/clustertemplates?limit=100", None))?;
-        Ok(Row { kind, connections, measured })
+        self.measure(std::slice::from_ref(&magnum.endpoint), &[magnum.pid], kind, connections)
     }
 
-    fn load(&self, kind: Kind, run: usize, connections: u32) -> Result<Row> {
-        let token = self.runtime.block_on(self.keystone.token())?;
-        let members = work::Members::new(&self.cluster.endpoints(), &token)?;
-        let scripts = self.runtime.block_on(work::scripts(&members, self.cluster.scripts(), kind, run))?;
-        let pids = self.cluster.pids();
-        let before = usage::cpu_us(&pids)?;
+    fn load(&self, kind: Kind, connections: u32) -> Result<Row> {
+        self.measure(&self.cluster.endpoints(), &self.cluster.pids(), kind, connections)
+    }
+
+    fn measure(&self, endpoints: &[String], pids: &[u32], kind: Kind, connections: u32) -> Result<Row> {
         let seconds = if kind == Kind::MakeCluster { CLUSTER_SECONDS } else { self.seconds };
-        let load = crate::load::Load { endpoints: self.cluster.endpoints(), scripts, connections, seconds };
-        let mut measured = load.put_on(&pids)?;
-        if kind == Kind::MakeCluster {
-            self.runtime.block_on(members.at_rest(|| self.engine.look(|world, _| world.networks().len())))?;
-            measured.cpu_us = (usage::cpu_us(&pids)? - before) as f64 / measured.requests.max(1) as f64;
-        }
-        Ok(Row { kind, connections, measured })
+        stall::repeat(|| {
+            let members = work::Members::new(endpoints, &self.runtime.block_on(self.keystone.token())?)?;
+            let load = measure::load(endpoints.to_vec(), self.runtime.block_on(work::call(&members, kind))?, connections, seconds);
+            let finish = || match kind {
+                Kind::MakeCluster => self.runtime.block_on(members.at_rest(|| self.engine.look(|world, _| world.networks().len()))),
+                _ => Ok(()),
+            };
+            Ok(Row { kind, connections, measured: measure::run(&load, pids, finish)? })
+        })
     }
 }

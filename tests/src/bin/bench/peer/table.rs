@@ -4,7 +4,7 @@ use super::{
     CONNECTIONS,
     recorded::{Kind, MEMORY, Recorded},
 };
-use crate::load::Measured;
+use crate::measure::Measured;
 
 /// One load.
 #[derive(Debug)]
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     fn row(kind: Kind, connections: u32, cpu_us: f64) -> Row {
-        let measured = Measured { requests: 1, rate: 100.0, errors: 0, p50: 1.0, p99: 2.0, cpu_us, mib: 1 };
+        let measured = Measured { requests: 1, rate: 100.0, errors: 0, p50: 1.0, p99: 2.0, cpu_us, generator_us: 1.0, mib: 1 };
         Row { kind, connections, measured }
     }
 

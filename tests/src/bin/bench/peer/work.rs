@@ -1,17 +1,13 @@
 //! The requests of each load, and the wait for its operations to finish.
 
-use std::{
-    path::{Path, PathBuf},
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
+use load::{Call, Rest};
 use serde_json::{Value, json};
 
 use super::recorded::Kind;
-use crate::Result;
+use crate::{READ_OBJECTS, Result};
 
-/// Templates that reads choose from.
-const TEMPLATES: usize = 1000;
 /// Time limit for clusters to complete after a load.
 const REST: Duration = Duration::from_secs(600);
 /// The poll interval.
@@ -66,38 +62,32 @@ impl Members {
     }
 }
 
-/// Returns a load's script and arguments for each member.
-pub(super) async fn scripts(members: &Members, directory: &Path, kind: Kind, run: usize) -> Result<Vec<(PathBuf, Vec<String>)>> {
+/// Returns a load's request.
+pub(super) async fn call(members: &Members, kind: Kind) -> Result<Call> {
     let template = |name: &str, coe: &str| {
         json!({"name": name, "flavor_id": "m1.small", "master_flavor_id": "m1.small", "image_id": "atomic", "keypair_id": null,
             "external_network_id": "public", "fixed_network": null, "network_driver": null, "volume_driver": null, "dns_nameserver": "8.8.8.8",
             "docker_volume_size": 1, "coe": coe, "http_proxy": null, "https_proxy": null, "no_proxy": null,
             "labels": {"tier": "bench", "zone": "az-1"}, "tls_disabled": false, "public": false, "registry_enabled": false})
     };
-    let (method, body, paths) = match kind {
-        Kind::Get => ("GET", "-".to_owned(), templates(members).await?),
-        Kind::List => ("GET", "-".to_owned(), vec!["/v1/clustertemplates?limit=100".to_owned()]),
-        Kind::MakeTemplate => ("POST", template("@", "kubernetes").to_string(), vec!["/v1/clustertemplates".to_owned()]),
+    let (body, paths) = match kind {
+        Kind::Get => (None, templates(members).await?),
+        Kind::List => (None, vec!["/v1/clustertemplates?limit=100".to_owned()]),
+        Kind::MakeTemplate => (Some(template(load::NAME, "kubernetes")), vec!["/v1/clustertemplates".to_owned()]),
         Kind::MakeCluster => {
             let made = members.ask("/v1/clustertemplates", Some(template("for-clusters", "swarm"))).await?;
             let uuid = made.get("uuid").and_then(Value::as_str).ok_or("a template has no uuid")?;
-            let body = json!({"name": "@", "cluster_template_id": uuid, "node_count": 1, "master_count": 1});
-            ("POST", body.to_string(), vec!["/v1/clusters".to_owned()])
+            let body = json!({"name": load::NAME, "cluster_template_id": uuid, "node_count": 1, "master_count": 1});
+            (Some(body), vec!["/v1/clusters".to_owned()])
         }
     };
-    let script = directory.join("ask.lua");
-    let arguments = |member: usize| {
-        let name = format!("{}{run}m{member}-", if kind == Kind::MakeCluster { "c" } else { "t" });
-        let mut arguments = vec![members.token.clone(), method.to_owned(), body.clone(), name];
-        arguments.extend_from_slice(&paths);
-        (script.clone(), arguments)
-    };
-    Ok((0..members.endpoints.len()).map(arguments).collect())
+    let headers = vec![("x-auth-token", members.token.clone()), ("openstack-api-version", "container-infra latest".to_owned())];
+    Ok(Call::Rest(Rest { paths, headers, body: body.map(|body| body.to_string()), keyed: false }))
 }
 
 /// Paths of templates that are there.
 async fn templates(members: &Members) -> Result<Vec<String>> {
-    let page = members.ask(&format!("/v1/clustertemplates?limit={TEMPLATES}"), None).await?;
+    let page = members.ask(&format!("/v1/clustertemplates?limit={READ_OBJECTS}"), None).await?;
     let rows = page.get("clustertemplates").and_then(Value::as_array).into_iter().flatten();
     let paths: Vec<String> = rows.filter_map(|row| Some(format!("/v1/clustertemplates/{}", row.get("uuid")?.as_str()?))).collect();
     if paths.is_empty() { Err("there are no templates to read".into()) } else { Ok(paths) }
