@@ -16,13 +16,19 @@ pub(crate) const LIFETIME: Duration = Duration::from_secs(8 * 3600);
 /// Age at which a certificate is reissued, so that connections using the old one have hours left.
 const RENEW_AFTER: Duration = Duration::from_secs(4 * 3600);
 
-/// Capacity of the cache. A full cache is cleared and refilled on demand.
-const CAPACITY: usize = 4096;
+/// Certificates that are due for renewal are dropped at most this often.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Cache of this member's client certificates, by cluster.
+/// This member's client certificates, one for each cluster that it has lately connected to.
+///
+/// None is dropped to make room: its successor would cost a key, a signature and a new connection, on every poll of a large fleet.
 #[derive(Debug, Default)]
-pub(crate) struct Credentials {
-    cached: Mutex<BTreeMap<ClusterId, Cached>>,
+pub(crate) struct Credentials(Mutex<Entries>);
+
+#[derive(Debug, Default)]
+struct Entries {
+    cached: BTreeMap<ClusterId, Cached>,
+    swept: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -44,19 +50,23 @@ impl Credentials {
         now_ms: u64,
         sign: impl Future<Output = Result<Access, Error>>,
     ) -> Result<Access, Error> {
-        let all = || self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // The cluster judges a certificate by the wall clock, so one that was signed before the clock was corrected may be useless.
         let current = |cached: &Cached| now_ms.checked_sub(cached.issued_ms).is_some_and(|age| Duration::from_millis(age) < RENEW_AFTER);
         let valid = |cached: &&Cached| cached.authorities == *authorities && cached.issued.elapsed() < RENEW_AFTER && current(cached);
-        if let Some(cached) = all().get(&cluster).filter(valid) {
+        if let Some(cached) = all().cached.get(&cluster).filter(valid) {
             return Ok(cached.access.clone());
         }
         let access = sign.await?;
         let mut all = all();
-        if all.len() >= CAPACITY {
-            all.clear();
+        if all.swept.is_none_or(|swept| swept.elapsed() >= SWEEP_INTERVAL) {
+            all.cached.retain(|_, cached| cached.issued.elapsed() < RENEW_AFTER);
+            all.swept = Some(Instant::now());
         }
-        all.insert(cluster, Cached { access: access.clone(), authorities: authorities.clone(), issued: Instant::now(), issued_ms: now_ms });
+        all.cached.insert(
+            cluster,
+            Cached { access: access.clone(), authorities: authorities.clone(), issued: Instant::now(), issued_ms: now_ms },
+        );
         Ok(access)
     }
 }
@@ -88,10 +98,11 @@ mod tests {
         assert_eq!(shown(1, 2, true).await, "4");
         advance(Duration::from_secs(1)).await;
         assert_eq!([shown(1, 2, true).await, shown(1, 2, true).await], ["5", "5"]);
-        for cluster in 0..CAPACITY {
-            shown(cluster as u128, 3, false).await;
+        assert_eq!(Vec::from_iter(credentials.0.lock().unwrap().cached.keys().copied()), [uuid::Uuid::from_u128(1).into()]);
+        for cluster in 2..10_000 {
+            shown(cluster, 3, false).await;
         }
-        assert!(credentials.cached.lock().unwrap().len() <= CAPACITY);
+        assert_eq!(shown(1, 2, true).await, "5", "however many clusters there are");
     }
 
     #[tokio::test(start_paused = true)]

@@ -112,7 +112,8 @@ impl Conductor {
         parts.spawn(ok(stale_health::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
         parts.spawn(ok(outbox::retention::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(outbox::run::run(Arc::clone(&self.shared), self.sinks, last.clone())));
-        let (shared, handles, watches) = (Arc::clone(&self.shared), Arc::clone(&self.handles), Arc::<Watches>::default());
+        let (shared, handles, watches) =
+            (Arc::clone(&self.shared), Arc::clone(&self.handles), Arc::new(Watches::new(self.shared.settings.watches)));
         parts.spawn(Arc::clone(&watches).run(Arc::clone(&shared), Arc::clone(&handles), last.clone()));
         let supervisor = Supervisor { shared, handles, reports, throttle: StartupThrottle::default(), watches, renew_now };
         let mut workers: JoinSet<Result<(), Error>> = JoinSet::new();

@@ -21,6 +21,8 @@ pub struct Settings {
     pub resync: Duration,
     /// Shortest and longest interval between polls of a cluster, plus up to 20 % jitter. See `reconcile::poll_interval`.
     pub looks: (Duration, Duration),
+    /// The most engines whose events this member watches. Clusters on further ones are only polled.
+    pub watches: usize,
     /// Time without a polling owner after which a cluster's health becomes unknown.
     pub unseen: Duration,
     /// Concurrent container operations per cluster.
@@ -61,6 +63,7 @@ impl Default for Settings {
             tail: limit::effect(Kind::ContainerStart).saturating_sub(limit::call(Kind::ContainerStart)),
             resync: Duration::from_secs(30),
             looks: (Duration::from_secs(10), Duration::from_secs(60)),
+            watches: 8192,
             unseen: Duration::from_secs(60),
             concurrency: 8,
             attempts: 20,

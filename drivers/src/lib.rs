@@ -24,6 +24,7 @@ pub mod attach;
 pub mod authorities;
 mod boot;
 mod bounded_output;
+mod cache;
 pub mod caller;
 pub mod cloud;
 mod components;

@@ -209,6 +209,7 @@ fn conductor_settings(config: &Config) -> conductor::Settings {
         lease: config.conductor.lease,
         margin: config.conductor.margin,
         looks: config.conductor.poll_interval,
+        watches: config.conductor.watches,
         unseen: config.conductor.health_timeout,
         auto_finalize: config.cluster.auto_finalize,
         events: Some((config.events.keep, config.events.backlog)),

@@ -6,6 +6,10 @@ use crate::config::Config;
 
 /// For the databases (512 files each), snapshots and the drivers' connections.
 const RESERVED: usize = 2_048;
+/// The connections of a watched Kubernetes cluster without HTTP/2: four watches and the polls.
+const PER_WATCH: usize = 5;
+/// These many watches count as part of [`RESERVED`].
+const RESERVED_WATCHES: usize = 256;
 
 /// Raises the soft limit of open files to the hard one, and lowers the limits of connections until they fit.
 pub(crate) fn fit(config: &mut Config) {
@@ -37,6 +41,16 @@ pub(crate) fn fit(config: &mut Config) {
         );
     }
     (config.api.connections, config.raft.max_connections) = (api, peers);
+    let watches = most_watches(limit.saturating_sub(api + peers));
+    if watches < config.conductor.watches {
+        tracing::info!(limit, watches, "the limit of open files allows fewer than conductor.watches");
+        config.conductor.watches = watches;
+    }
+}
+
+/// Watches get the descriptors that clients and peers leave.
+fn most_watches(left: usize) -> usize {
+    RESERVED_WATCHES + left.saturating_sub(RESERVED) / PER_WATCH
 }
 
 /// Returns the numbers of client and peer connections that fit into `limit` descriptors.
@@ -54,5 +68,6 @@ mod tests {
     fn connections_leave_descriptors_for_the_databases() {
         let shares = [65_536, 8_192, 256].map(|limit| share(limit, (10_000, 1_024)));
         assert_eq!(shares, [(10_000, 1_024), (5_120, 1_024), (64, 64)]);
+        assert_eq!([65_536 - 11_024, 2_048, 128].map(most_watches), [10_748, 256, 256]);
     }
 }

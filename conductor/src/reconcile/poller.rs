@@ -128,10 +128,11 @@ impl Poller {
             self.announce_epoch(cluster_view).await?;
         }
         let caller = |step| self.shared.caller(self.cluster, self.handle.epoch, step);
-        self.watching = poll::engine(&self.shared, cluster_view).await.ok().and_then(|engine| self.watches.watch(engine));
         let began = Instant::now();
         let seen = if deleting { None } else { caller("look").makes(poll::run(&self.shared, cluster_view, self.handle.epoch)).await? };
         self.schedule.responded(began, Instant::now());
+        // After the poll, so that a new watch finds its connection open instead of racing it with further handshakes.
+        self.watching = poll::engine(&self.shared, cluster_view).await.ok().and_then(|engine| self.watches.watch(engine));
         model::fault_point!("look::cluster::after", Err(raft::Error::Timeout.into()));
         let Some(seen) = seen else { return Ok(false) };
         if !self.schedule.accepts(seen.timed_out()) {

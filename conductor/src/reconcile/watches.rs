@@ -8,7 +8,7 @@
 //! is reopened with exponential backoff and jitter. Regular polls continue at the same rate and cover the gap.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -28,17 +28,23 @@ use crate::{
     shared::Shared,
 };
 
-/// Most endpoints watched, each with one open connection. Clusters at other endpoints are only polled.
-const ENDPOINTS: usize = 256;
-
 /// Uptime of a stream after which its backoff is reset.
 const STEADY: Duration = Duration::from_secs(60);
 
 /// The endpoints that this member's workers want watched.
-#[derive(Default)]
 pub(crate) struct Watches {
-    wanted: Mutex<BTreeMap<String, Wanted>>,
+    /// The most endpoints.
+    limit: usize,
+    state: Mutex<State>,
     changed: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    wanted: BTreeMap<String, Wanted>,
+    /// The endpoints that were added or removed since the streams were last adjusted.
+    changed: BTreeSet<String>,
+    has_warned: bool,
 }
 
 /// One endpoint.
@@ -55,26 +61,37 @@ pub(crate) struct Watching {
 }
 
 impl Watches {
-    fn locked<T>(&self, work: impl FnOnce(&mut BTreeMap<String, Wanted>) -> T) -> T {
-        work(&mut self.wanted.lock().unwrap_or_else(PoisonError::into_inner))
+    pub(crate) fn new(limit: usize) -> Self {
+        Self { limit, state: Mutex::default(), changed: Notify::new() }
     }
 
-    /// Starts watching an engine; `None` if it has no event stream.
+    fn locked<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
+        work(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Starts watching an engine; `None` if it has no event stream, or the limit is reached. Each poll asks again.
     pub(crate) fn watch(self: &Arc<Self>, engine: Arc<dyn Engine>) -> Option<Watching> {
         let Watch { endpoint, .. } = engine.watch()?;
-        self.locked(|wanted| {
-            let clusters = wanted.get(&endpoint).map_or(0, |one| one.clusters) + 1;
-            wanted.insert(endpoint.clone(), Wanted { clusters, engine });
-            if clusters == 1 {
+        self.locked(|state| {
+            let others = state.wanted.get(&endpoint).map_or(0, |one| one.clusters);
+            if others == 0 {
+                if state.wanted.len() >= self.limit {
+                    if !std::mem::replace(&mut state.has_warned, true) {
+                        tracing::warn!(limit = self.limit, "conductor.watches is reached; further clusters are only polled");
+                    }
+                    return None;
+                }
+                state.changed.insert(endpoint.clone());
                 self.changed.notify_one();
             }
-        });
-        Some(Watching { watches: Arc::clone(self), endpoint })
+            state.wanted.insert(endpoint.clone(), Wanted { clusters: others + 1, engine });
+            Some(Watching { watches: Arc::clone(self), endpoint })
+        })
     }
 
     /// Returns the most recent connection to an endpoint.
     fn engine(&self, endpoint: &str) -> Option<Arc<dyn Engine>> {
-        self.locked(|wanted| wanted.get(endpoint).map(|one| Arc::clone(&one.engine)))
+        self.locked(|state| state.wanted.get(endpoint).map(|one| Arc::clone(&one.engine)))
     }
 
     /// Manages the streams until `stop`. All have ended when it returns.
@@ -95,20 +112,15 @@ impl Watches {
                 () = self.changed.notified() => {}
                 Some(ended) = streams.join_next() => check_exit(ended)?,
             }
-            self.locked(|wanted| {
-                open.retain(|endpoint, stream| {
-                    let keeps = wanted.contains_key(endpoint);
-                    if !keeps {
-                        stream.abort();
+            for endpoint in self.locked(|state| std::mem::take(&mut state.changed)) {
+                match self.engine(&endpoint) {
+                    Some(engine) => {
+                        let start = || streams.spawn(listen(Arc::clone(&shared), Arc::clone(&handles), Arc::clone(&self), engine));
+                        open.entry(endpoint).or_insert_with(start);
                     }
-                    keeps
-                });
-                let missing: Vec<_> = wanted.iter().filter(|(endpoint, _)| !open.contains_key(*endpoint)).collect();
-                for (endpoint, one) in missing.into_iter().take(ENDPOINTS.saturating_sub(open.len())) {
-                    let listens = listen(Arc::clone(&shared), Arc::clone(&handles), Arc::clone(&self), Arc::clone(&one.engine));
-                    open.insert(endpoint.clone(), streams.spawn(listens));
+                    None => open.remove(&endpoint).into_iter().for_each(|stream| stream.abort()),
                 }
-            });
+            }
         }
         streams.shutdown().await;
         Ok(())
@@ -117,11 +129,12 @@ impl Watches {
 
 impl Drop for Watching {
     fn drop(&mut self) {
-        self.watches.locked(|wanted| {
-            if let Some(one) = wanted.get_mut(&self.endpoint) {
+        self.watches.locked(|state| {
+            if let Some(one) = state.wanted.get_mut(&self.endpoint) {
                 one.clusters -= 1;
                 if one.clusters == 0 {
-                    wanted.remove(&self.endpoint);
+                    state.wanted.remove(&self.endpoint);
+                    state.changed.insert(self.endpoint.clone());
                     self.watches.changed.notify_one();
                 }
             }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use conductor::Settings;
 use model::{container::ContainerStatus, id::ContainerId, operation::Kind};
 use tokio::time::sleep;
 
@@ -92,6 +93,20 @@ async fn one_event_stream_per_engine_while_it_has_bays() {
     assert_eq!(rig.outside.listeners(), 1);
     rig.stop().await;
     assert_eq!(rig.outside.listeners(), 0, "nothing outlives the conductor");
+}
+
+#[tokio::test(start_paused = true)]
+async fn streams_are_limited_by_the_setting_and_a_free_place_is_taken() {
+    let rig = Fixture::with(Settings { watches: 2, ..Settings::default() }).await;
+    rig.outside.talk();
+    rig.outside.world(|world| world.separate_streams = true);
+    let bays = [rig.bay().await, rig.bay().await, rig.bay().await];
+    for (bay, streams) in bays.into_iter().zip([2, 2, 1]) {
+        s(80).await;
+        assert_eq!(rig.outside.listeners(), streams);
+        let deletion = rig.begin_delete(bay).await;
+        rig.ended(deletion).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -97,12 +97,16 @@ pub(crate) struct World {
     flapping: usize,
     /// The event stream's sender; `None` if the engine emits no events.
     hints: Option<broadcast::Sender<Hint>>,
+    /// Whether each cluster has an event stream of its own, as with Kubernetes.
+    pub(crate) separate_streams: bool,
 }
 
 /// The scripted backend.
 #[derive(Clone, Default)]
 pub(crate) struct ScriptedBackend {
     world: Arc<Mutex<World>>,
+    /// Tells the event streams apart.
+    stream: Option<ClusterId>,
 }
 
 impl ScriptedBackend {
@@ -430,7 +434,7 @@ impl Connector for ScriptedBackend {
         if [fleet::KUBERNETES.driver, drivers::native::NAME].contains(&cluster.driver.as_str()) {
             return Ok(Arc::new(FleetEngine { backend: self.clone(), cluster: cluster.id }));
         }
-        Ok(Arc::new(self.clone()))
+        Ok(Arc::new(Self { stream: self.world(|world| world.separate_streams).then_some(cluster.id), ..self.clone() }))
     }
 }
 
@@ -440,7 +444,7 @@ impl Engine for ScriptedBackend {
         let hints = self.world(|world| world.hints.clone())?;
         let opened = stream::once(async move { hints.subscribe() });
         let told = opened.flat_map(|told| stream::unfold(told, |mut told| async move { Some((Ok(told.recv().await.ok()?), told)) }));
-        Some(Watch { endpoint: "memory://".to_owned(), hints: told.boxed() })
+        Some(Watch { endpoint: format!("memory://{:?}", self.stream), hints: told.boxed() })
     }
     async fn look(&self) -> Result<ObservedEngine, Error> {
         self.call("look", 0, |world| {

@@ -1,22 +1,21 @@
 //! The sessions with which a driver's user acts in its tenants' projects. Clusters thus outlive their creator's account.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{convert::Infallible, sync::Arc};
 
 use openstack::{Credentials, Scope};
 
-/// The cache is cleared when it reaches this size.
-const MAX_CACHED: usize = 4096;
+use crate::cache::Cache;
+
+/// The most sessions that are kept without being in use.
+const SPARE: usize = 4096;
 
 /// Caches a session, and so its token, for each project.
 #[derive(Debug)]
-pub(crate) struct Tenants<T>(Mutex<BTreeMap<String, Arc<T>>>);
+pub(crate) struct Tenants<T>(Cache<String, T, SPARE>);
 
 impl<T> Default for Tenants<T> {
     fn default() -> Self {
-        Self(Mutex::default())
+        Self(Cache::default())
     }
 }
 
@@ -25,10 +24,6 @@ impl<T> Tenants<T> {
     pub(crate) fn get(&self, own: &Credentials, project: &str, open: impl FnOnce(Credentials) -> T) -> Option<Arc<T>> {
         let Credentials::Password { user, password, .. } = own else { return None };
         let scoped = || Credentials::Password { user: user.clone(), password: password.clone(), scope: Scope::Project(project.to_owned()) };
-        let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if sessions.len() >= MAX_CACHED {
-            sessions.clear();
-        }
-        Some(Arc::clone(sessions.entry(project.to_owned()).or_insert_with(|| Arc::new(open(scoped())))))
+        self.0.get(project.to_owned(), |_| true, || Ok::<_, Infallible>(open(scoped()))).ok()
     }
 }

@@ -1,10 +1,6 @@
 //! Implements [`Engine`] for the Docker API. This file sets the timeouts; its siblings do the work.
 
-use std::{
-    collections::BTreeMap,
-    net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{net::SocketAddr, sync::Arc};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -16,6 +12,7 @@ use model::{
 
 use crate::{
     access::Access,
+    cache::Cache,
     desired::{DesiredCluster, DesiredContainer},
     docker::{
         changes::{self, Change},
@@ -148,16 +145,13 @@ impl Engine for DockerEngine {
 #[derive(Debug, Default)]
 pub struct DockerConnector {
     own: Option<Arc<Client>>,
-    cached: Mutex<BTreeMap<String, Arc<Client>>>,
+    cached: Cache<String, Client>,
 }
-
-/// The client cache is cleared when it reaches this size.
-const MAX_CACHED: usize = 1024;
 
 impl DockerConnector {
     /// `own` is the client of the member's own engine, if it has one.
     pub fn new(own: Option<Arc<Client>>) -> Self {
-        Self { own, cached: Mutex::default() }
+        Self { own, cached: Cache::default() }
     }
 
     /// The client for a cluster's own engine, with the credentials for TLS if there are any.
@@ -165,18 +159,9 @@ impl DockerConnector {
         if self.is_reserved(address) {
             return Err(Error::Refused(format!("{address} is reserved for the driver local and cannot be the engine of this cluster")));
         }
-        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let create = || access.map_or_else(|| Client::new(address), |access| Client::secured(address, access.clone()));
         // After a credential rotation the cached client is stale.
-        if let Some(client) = cached.get(address).filter(|client| client.access() == access) {
-            return Ok(Arc::clone(client));
-        }
-        let client = access.map_or_else(|| Client::new(address), |access| Client::secured(address, access.clone()));
-        let client = Arc::new(client?);
-        if cached.len() >= MAX_CACHED {
-            cached.clear();
-        }
-        cached.insert(address.to_owned(), Arc::clone(&client));
-        Ok(client)
+        self.cached.get(address.to_owned(), |client| client.access() == access, create)
     }
 
     /// Whether the address is a socket file or the member's own engine. Loopback addresses are left to the provisioner's check, which
@@ -219,9 +204,5 @@ mod tests {
         };
         let first = secured("a");
         assert!(Arc::ptr_eq(&secured("a"), &first) && !Arc::ptr_eq(&secured("b"), &first));
-        for port in 1..=MAX_CACHED {
-            connector.client(&format!("tcp://10.0.0.2:{port}"), None).unwrap();
-        }
-        assert!(connector.cached.lock().unwrap().len() <= MAX_CACHED);
     }
 }

@@ -12,24 +12,25 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use http::{Method, Request, Response, Uri, header};
 use http_body_util::{BodyExt, Limited};
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use kube::{
-    client::{Body, ConfigExt as _},
+    client::Body,
     config::{AuthInfo, Config},
 };
 use rustls_pki_types::{CertificateDer, pem::PemObject};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::{
     access::{Access, Identity},
     caller,
     error::Error,
-    kubernetes::error::{CallError, ErrorResponse},
+    kubernetes::{
+        error::{CallError, ErrorResponse},
+        transport::{self, Sharing},
+    },
     tunnel::Tunnel,
 };
 
-/// The connect timeout.
-const CONNECT: Duration = Duration::from_secs(5);
 /// The largest non-streaming response in bytes, enough for a page of large objects.
 const RESPONSE_MAX: usize = 32 << 20;
 /// The most bytes read from an error response.
@@ -98,13 +99,18 @@ impl Client {
         &self.access
     }
 
-    /// Returns the cached kube client.
+    /// Whether it reaches this server in this way, with these credentials.
+    pub(super) fn is_for(&self, address: &str, access: &Access, tunnel: Option<&Tunnel>) -> bool {
+        self.address == address && self.access == *access && self.tunnel.as_ref() == tunnel
+    }
+
+    /// Returns the kube client with the shared connection.
     fn kube(&self) -> Result<kube::Client, Error> {
         let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(client) = cached.as_ref() {
             return Ok(client.clone());
         }
-        let client = self.build(self.config()?)?;
+        let client = self.build(&self.config()?, Sharing::Multiplexed)?;
         *cached = Some(client.clone());
         Ok(client)
     }
@@ -113,21 +119,15 @@ impl Client {
     pub(crate) fn with_current_caller(&self) -> Result<kube::Client, Error> {
         let mut config = self.config()?;
         config.headers = caller::current_headers().into_iter().filter_map(|(name, value)| Some((name?, value))).collect();
-        self.build(config)
+        self.build(&config, Sharing::Exclusive)
     }
 
-    fn build(&self, config: Config) -> Result<kube::Client, Error> {
-        let built = match self.tunnel.clone() {
-            None => kube::Client::try_from(config),
-            Some(tunnel) => tunneled(&config, tunnel),
-        };
-        built.map_err(|failure| Error::from(CallError::from(failure)))
+    fn build(&self, config: &Config, sharing: Sharing) -> Result<kube::Client, Error> {
+        transport::client(config, self.tunnel.clone(), sharing).map_err(|failure| Error::from(CallError::from(failure)))
     }
 
     fn config(&self) -> Result<Config, Error> {
         let mut config = Config::new(self.uri.clone());
-        config.connect_timeout = Some(CONNECT);
-        config.default_retry = false;
         config.auth_info = auth_info(&self.access.identity)?;
         if let Some(authority) = &self.access.authority {
             let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(authority.as_bytes()).collect();
@@ -141,7 +141,7 @@ impl Client {
     }
 
     /// Sends a request. A status other than 2xx is an error.
-    async fn send(&self, method: Method, path: &str, content: &Payload) -> Result<Response<Body>, CallError> {
+    async fn send(&self, sharing: Sharing, method: Method, path: &str, content: &Payload) -> Result<Response<Body>, CallError> {
         let (kind, value) = content.parts();
         let mut request = Request::builder().method(method).uri(path);
         if let Some(kind) = kind {
@@ -150,9 +150,13 @@ impl Client {
         let body = value.map(|value| value.to_string().into_bytes()).unwrap_or_default();
         let unsendable = |error: http::Error| Error::Refused(format!("invalid Kubernetes request: {error}"));
         let request = request.header(header::ACCEPT, "application/json").body(Body::from(body)).map_err(unsendable)?;
-        let kube = self.kube()?;
+        let (kube, mut unanswered) = match sharing {
+            Sharing::Multiplexed => (self.kube()?, Unanswered(Some(self))),
+            Sharing::Exclusive => (self.build(&self.config()?, sharing)?, Unanswered(None)),
+        };
         let response =
             caller::send("Kubernetes", request, |request| kube.send(request), Response::status).await.map_err(CallError::from)?;
+        unanswered.0 = None;
         if response.status().is_success() {
             return Ok(response);
         }
@@ -165,7 +169,7 @@ impl Client {
 
     /// Sends a request and reads the whole response body.
     pub(crate) async fn bytes(&self, method: Method, path: &str, content: &Payload) -> Result<Bytes, CallError> {
-        let response = self.send(method, path, content).await?;
+        let response = self.send(Sharing::Multiplexed, method, path, content).await?;
         let body = Limited::new(response.into_body(), RESPONSE_MAX).collect().await;
         let broke = |error: Box<dyn std::error::Error + Send + Sync>| {
             Error::Timeout(format!("failed to read the response of the Kubernetes API: {error}"))
@@ -175,6 +179,11 @@ impl Client {
 
     /// Sends a request and parses the response as JSON.
     pub(crate) async fn object(&self, method: Method, path: &str, content: &Payload) -> Result<Value, CallError> {
+        self.parsed(method, path, content).await
+    }
+
+    /// Like [`Self::object`], for a caller that reads only a part of the response.
+    pub(super) async fn parsed<T: DeserializeOwned>(&self, method: Method, path: &str, content: &Payload) -> Result<T, CallError> {
         let bytes = self.bytes(method, path, content).await?;
         let unread = |error: serde_json::Error| Error::Broken(format!("invalid response from the Kubernetes API: {error}"));
         Ok(serde_json::from_slice(&bytes).map_err(unread)?)
@@ -190,22 +199,22 @@ impl Client {
     }
 
     /// Sends a GET request and streams the response body.
-    pub(crate) async fn stream(&self, path: &str) -> Result<BoxStream<'static, Result<Bytes, Error>>, CallError> {
-        let response = self.send(Method::GET, path, &Payload::Nothing).await?;
+    pub(super) async fn stream(&self, sharing: Sharing, path: &str) -> Result<BoxStream<'static, Result<Bytes, Error>>, CallError> {
+        let response = self.send(sharing, Method::GET, path, &Payload::Nothing).await?;
         Ok(response.into_body().into_data_stream().map_err(|failure| Error::from(CallError::from(failure))).boxed())
     }
 }
 
-/// Builds a client that authenticates with its certificate.
-fn tunneled(config: &Config, tunnel: Tunnel) -> Result<kube::Client, kube::Error> {
-    let dial = tower::service_fn(move |_: Uri| {
-        let Tunnel { cluster, dialer } = tunnel.clone();
-        Box::pin(async move { dialer.dial(cluster).await.map(TokioIo::new) })
-    });
-    let http = hyper_util::client::legacy::Client::builder(TokioExecutor::new())
-        .build::<_, Body>(config.rustls_https_connector_with_connector(dial)?);
-    let service = tower::ServiceBuilder::new().layer(config.base_uri_layer()).layer(config.extra_headers_layer()?).service(http);
-    Ok(kube::Client::new(service, config.default_namespace.clone()))
+/// Makes the client connect anew after a request that ends without a response. Otherwise all requests would wait on a dead connection until
+/// its ping fails. Requests and watches that are under way keep the old one.
+struct Unanswered<'a>(Option<&'a Client>);
+
+impl Drop for Unanswered<'_> {
+    fn drop(&mut self) {
+        if let Some(client) = self.0 {
+            *client.cached.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        }
+    }
 }
 
 /// Runs `call` with a timeout. `what` names the action in the error.

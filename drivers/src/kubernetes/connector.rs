@@ -1,22 +1,17 @@
 //! Selects and caches the client for a cluster's API server.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::sync::Arc;
 
 use model::id::ClusterId;
 
 use crate::{
+    cache::Cache,
     desired::DesiredCluster,
     engine::{Connector, Engine},
     error::Error,
     kubernetes::{Client, KubernetesEngine},
     observed::Provisioned,
 };
-
-/// The client cache is cleared when it reaches this size.
-const MAX_CACHED: usize = 1024;
 
 /// The driver whose clusters share a server.
 pub(crate) const ATTACH_DRIVER: &str = "attach";
@@ -33,29 +28,21 @@ pub(crate) fn namespace(cluster: ClusterId) -> String {
 pub struct KubernetesConnector {
     attached: Vec<Arc<Client>>,
     allow_privileged: bool,
-    cached: Mutex<BTreeMap<String, Arc<Client>>>,
+    /// Also on a shared server, each cluster has its own client, because a server limits the streams of a connection.
+    cached: Cache<ClusterId, Client>,
 }
 
 impl KubernetesConnector {
     /// Creates a connector with the clients and the pod security setting of the driver `attach`.
     pub fn new(attached: Vec<Arc<Client>>, allow_privileged: bool) -> Self {
-        Self { attached, allow_privileged, cached: Mutex::default() }
+        Self { attached, allow_privileged, cached: Cache::default() }
     }
 
     fn client(&self, address: &str, cluster: &DesiredCluster) -> Result<Arc<Client>, Error> {
-        let access = cluster.access.clone().unwrap_or_default();
-        let key = if cluster.tunnel.is_some() { cluster.id.to_string() } else { address.to_owned() };
-        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        // After a credential rotation the cached client is stale.
-        if let Some(client) = cached.get(&key).filter(|client| *client.access() == access) {
-            return Ok(Arc::clone(client));
-        }
-        let client = Arc::new(Client::new(address, access)?.through(cluster.tunnel.clone()));
-        if cached.len() >= MAX_CACHED {
-            cached.clear();
-        }
-        cached.insert(key, Arc::clone(&client));
-        Ok(client)
+        let attached = self.attached.iter().find(|client| cluster.driver == ATTACH_DRIVER && client.address() == address);
+        let access = attached.map(|client| client.access()).or(cluster.access.as_ref()).cloned().unwrap_or_default();
+        let create = || Ok(Client::new(address, access.clone())?.through(cluster.tunnel.clone()));
+        self.cached.get(cluster.id, |client| client.is_for(address, &access, cluster.tunnel.as_ref()), create)
     }
 }
 
@@ -64,11 +51,7 @@ impl Connector for KubernetesConnector {
         let address = provisioned.api_address.as_deref();
         let address = address.ok_or_else(|| Error::Broken("the address of the cluster's API is not known yet".to_owned()))?;
         let confined_to = (cluster.driver == ATTACH_DRIVER).then(|| namespace(cluster.id));
-        let client = match self.attached.iter().find(|client| confined_to.is_some() && client.address() == address) {
-            Some(attached) => Arc::clone(attached),
-            None => self.client(address, cluster)?,
-        };
-        let engine = KubernetesEngine::new(client, cluster.id, confined_to);
+        let engine = KubernetesEngine::new(self.client(address, cluster)?, cluster.id, confined_to);
         Ok(Arc::new(if self.allow_privileged { engine.allow_privileged() } else { engine }))
     }
 }
@@ -114,9 +97,6 @@ mod tests {
         assert!(Arc::ptr_eq(&connector.client("https://10.0.0.2:6443", &token("a")).unwrap(), &first));
         assert!(!Arc::ptr_eq(&connector.client("https://10.0.0.2:6443", &token("b")).unwrap(), &first));
         assert!(connector.client("nonsense", &token("a")).is_err());
-        for port in 1..=MAX_CACHED {
-            connector.client(&format!("https://10.0.0.3:{port}"), &token("a")).unwrap();
-        }
-        assert!(connector.cached.lock().unwrap().len() <= MAX_CACHED);
+        assert_eq!(connector.client("https://10.0.0.3:6443", &token("b")).unwrap().address(), "https://10.0.0.3:6443");
     }
 }

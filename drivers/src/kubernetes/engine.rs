@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures::stream::BoxStream;
+use futures::{future::join_all, stream::BoxStream};
 use http::Method;
 use model::{
     id::{ClusterId, WorkloadId},
@@ -94,12 +94,13 @@ impl KubernetesEngine {
     }
 
     async fn describe(&self) -> Result<ObservedEngine, CallError> {
+        // The first request opens the connection. The others share it, and are sent together.
         let version = self.client.object(Method::GET, "/version", &Payload::Nothing).await?;
-        let readiness = self.readiness().await?;
-        let mut observed = observe::engine(&version, &readiness, &list_all(&self.client, NODES).await?);
-        if self.namespace_on_server.is_none()
-            && let Some(config_map) = self.client.get(addons::PATH).await?
-        {
+        let addons = async { if self.namespace_on_server.is_none() { self.client.get(addons::PATH).await } else { Ok(None) } };
+        // A request that is dropped would cost the connection, so a failure does not end the others.
+        let (readiness, nodes, addons) = tokio::join!(self.readiness(), list_all(&self.client, NODES), addons);
+        let mut observed = observe::engine(&version, &readiness?, &nodes?);
+        if let Some(config_map) = addons? {
             addons::add_health(&mut observed, &config_map);
         }
         Ok(observed)
@@ -119,10 +120,10 @@ impl KubernetesEngine {
     }
 
     async fn all(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, CallError> {
+        let list = async |kind| (kind, list_all(&self.client, &format!("{}&", object::list_path(kind, cluster))).await);
         let mut observed = Vec::new();
-        for kind in WorkloadKind::ALL {
-            let objects = list_all(&self.client, &format!("{}&", object::list_path(kind, cluster))).await?;
-            observed.extend(objects.iter().filter_map(|object| self.observed(kind, object)));
+        for (kind, objects) in join_all(WorkloadKind::ALL.map(list)).await {
+            observed.extend(objects?.iter().filter_map(|object| self.observed(kind, object)));
         }
         observed.sort_by_key(|observed| observed.id);
         Ok(observed)

@@ -1,11 +1,12 @@
 //! The Kubernetes engine: pods, services and replication controllers.
 //!
 //! It uses only what every server since 1.20 has: `core/v1`, `networking.k8s.io/v1`, paginated lists, watches, server-side apply, and exec
-//! without stdin. Defaults that old servers lack are filled in (`object.rs`). `kube` provides connections, TLS, authentication and the exec
+//! without stdin. Defaults that old servers lack are filled in (`object.rs`). `kube` provides TLS settings, authentication and the exec
 //! protocol. Requests are built here, so that each carries its [`Caller`](crate::Caller) and each response has a size limit. kube's retries
 //! and caches are not used.
 //!
 //! # Invariants
+//! * A cluster's polls, changes and watches share one connection, if its server offers HTTP/2 (`transport.rs`).
 //! * An object is ours if its labels have our cluster and workload IDs. No workload call changes another object.
 //! * A create fails if the name is taken, an apply carries the `resourceVersion` that was read, and a delete the `uid`. The epoch
 //!   annotation is checked before each change. So a former owner's call, however late, gets 409 or finds a newer epoch (`apply.rs`).
@@ -37,6 +38,7 @@ mod observe;
 mod output;
 pub(crate) mod pod_security;
 pub(crate) mod policy;
+mod transport;
 mod watch;
 
 pub use client::Client;

@@ -23,6 +23,7 @@ use crate::{
         client::Client,
         error::CallError,
         object::{self, list, text},
+        transport::Sharing,
     },
     limit,
     workload::WorkloadName,
@@ -59,7 +60,7 @@ pub(crate) async fn logs(
         let moment = jiff::Timestamp::from_second(i64::from(since)).map(|moment| moment.to_string()).unwrap_or_default();
         append(&format!("&sinceTime={}", encoded(&moment)));
     }
-    let inner = client.stream(&path).await?;
+    let inner = client.stream(Sharing::Exclusive, &path).await?;
     let idle_timeout = (!options.follow).then_some(limit::SILENCE);
     Ok(BoundedOutput { remaining: options.bytes_max, drain: 0, idle_timeout, deadline: None, truncated: false, inner: Some(inner) }
         .stream())

@@ -19,7 +19,6 @@ use futures::{
     StreamExt, TryStreamExt,
     stream::{self, BoxStream},
 };
-use http::Method;
 use model::{id::ClusterId, workload::WorkloadKind};
 use serde_json::Value;
 use tokio_util::{
@@ -32,10 +31,12 @@ use crate::{
     error::Error,
     kubernetes::{
         addons,
-        client::{Client, Payload},
+        client::Client,
         error::{CallError, ErrorResponse},
+        list::Page,
         object::{self, Metadata, text},
         observe::readiness_of,
+        transport::Sharing,
     },
 };
 
@@ -43,8 +44,8 @@ use crate::{
 const WATCH_TIMEOUT_S: u64 = 240;
 /// The largest event, in bytes.
 const EVENT_MAX: usize = 4 << 20;
-/// The size of the initial list. One page suffices, because its version covers the whole collection.
-const LIST_LIMIT: usize = 500;
+/// The initial size of a watch's buffer, in bytes. Most watches never see more than bookmarks.
+const FIRST_BUFFER: usize = 512;
 /// The most consecutive relists without an event, so that a server which always responds 410 is not hammered.
 const MAX_RELISTS: u32 = 3;
 
@@ -165,10 +166,14 @@ impl Watcher {
     }
 
     async fn list(&mut self) -> Result<(), CallError> {
-        let path = format!("{}limit={LIST_LIMIT}", self.kind.path(self.cluster));
-        let listed = self.client.object(Method::GET, &path, &Payload::Nothing).await?;
-        self.ready = object::list(&listed, "/items").iter().filter_map(readiness).collect();
-        self.version = Some(Metadata::read(&listed).version);
+        // One page suffices, because its version covers the whole collection.
+        let mut page = Page::fetch(&self.client, &self.kind.path(self.cluster), "").await?;
+        self.ready = page.take_items().filter_map(|node| readiness(&node)).collect();
+        // The node may have failed between the last poll and this list. A recovery is seen soon anyway, as the cluster is unhealthy.
+        if self.kind == Kind::Machines && self.ready.values().any(|ready| ready != "True") {
+            self.pending.push_back(Hint { cluster: self.cluster, about: About::Machines });
+        }
+        self.version = Some(text(&page.metadata, "/resourceVersion").unwrap_or_default().to_owned());
         Ok(())
     }
 
@@ -209,9 +214,9 @@ impl Watcher {
 }
 
 async fn open(client: &Client, path: &str) -> Result<Lines, CallError> {
-    let bytes: BoxStream<'static, Result<Bytes, Error>> = client.stream(path).await?;
+    let bytes: BoxStream<'static, Result<Bytes, Error>> = client.stream(Sharing::Multiplexed, path).await?;
     let reader = StreamReader::new(bytes.map_err(std::io::Error::other));
-    Ok(FramedRead::new(reader, LinesCodec::new_with_max_length(EVENT_MAX)).boxed())
+    Ok(FramedRead::with_capacity(reader, LinesCodec::new_with_max_length(EVENT_MAX), FIRST_BUFFER).boxed())
 }
 
 fn readiness(node: &Value) -> Option<(String, String)> {

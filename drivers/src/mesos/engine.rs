@@ -1,9 +1,6 @@
 //! Implements [`Engine`] for Marathon. This file sets the timeouts; its siblings do the work.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use model::id::{ClusterId, ContainerId, WorkloadId};
@@ -16,6 +13,7 @@ use super::{
     workloads,
 };
 use crate::{
+    cache::Cache,
     desired::{DesiredCluster, DesiredContainer},
     engine::{Connector, Engine},
     error::Error,
@@ -99,16 +97,13 @@ impl Engine for MesosEngine {
 #[derive(Debug, Default)]
 pub struct MesosConnector {
     known: Vec<Arc<Client>>,
-    cached: Mutex<BTreeMap<ClusterId, Arc<Client>>>,
+    cached: Cache<ClusterId, Client>,
 }
-
-/// The client cache is cleared when it reaches this size.
-const MAX_CACHED: usize = 1024;
 
 impl MesosConnector {
     /// A connector that uses the operator's clients of these Marathons for the clusters of the driver `marathon`, and for no others.
     pub fn new(attached: Option<&Marathon>) -> Self {
-        Self { known: attached.map(Marathon::clients).unwrap_or_default(), cached: Mutex::default() }
+        Self { known: attached.map(Marathon::clients).unwrap_or_default(), cached: Cache::default() }
     }
 
     fn client(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<Client>, Error> {
@@ -120,16 +115,7 @@ impl MesosConnector {
             return Ok(Arc::clone(client));
         }
         let access = cluster.access.clone().unwrap_or_default();
-        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(client) = cached.get(&cluster.id).filter(|client| client.is_for(address, hosts, &access)) {
-            return Ok(Arc::clone(client));
-        }
-        let client = Arc::new(Client::new(address, hosts, access)?);
-        if cached.len() >= MAX_CACHED {
-            cached.clear();
-        }
-        cached.insert(cluster.id, Arc::clone(&client));
-        Ok(client)
+        self.cached.get(cluster.id, |client| client.is_for(address, hosts, &access), || Client::new(address, hosts, access.clone()))
     }
 }
 
@@ -141,6 +127,8 @@ impl Connector for MesosConnector {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
     use crate::{
         access::{Access, Identity},

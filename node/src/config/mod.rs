@@ -267,6 +267,8 @@ pub struct Conductor {
     pub margin: Duration,
     /// The shortest and longest interval between two polls of a cluster.
     pub poll_interval: (Duration, Duration),
+    /// The most engines whose events are watched.
+    pub watches: usize,
     /// A cluster's health becomes unknown if it could not be polled for this long.
     pub health_timeout: Duration,
 }

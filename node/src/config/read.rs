@@ -204,6 +204,7 @@ impl Reader<'_> {
             lease,
             margin: self.duration("conductor.margin")?,
             poll_interval: (poll_min, poll_max),
+            watches: self.number("conductor.watches", 0, 1_000_000)?,
             health_timeout: self.duration("conductor.health_timeout")?,
         })
     }

@@ -139,7 +139,8 @@ async fn expired_list_is_restarted() {
     }
     fake.inject("GET", Fault::Status(410));
     assert_eq!(engine.workloads(mark(1).cluster).await.unwrap().len(), 3, "the server gives two at a time");
-    for _ in 0..3 {
+    // Three attempts for each of the three kinds, which are listed at the same time.
+    for _ in 0..3 * 3 {
         fake.inject("GET", Fault::Status(410));
     }
     assert_eq!(engine.workloads(mark(1).cluster).await.unwrap_err().class(), Class::Broken);

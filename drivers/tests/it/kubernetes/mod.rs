@@ -1,6 +1,7 @@
 //! The Kubernetes engine and the `attach` provisioner, against the test kit's fake API and, if available, a real one.
 
 mod api_contract;
+mod connections;
 mod engine_contract;
 mod fault_proxy;
 mod faults;

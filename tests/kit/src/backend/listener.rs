@@ -4,7 +4,11 @@ use std::{
     convert::Infallible,
     io,
     net::SocketAddr,
-    sync::{Arc, PoisonError, RwLock},
+    pin::pin,
+    sync::{
+        Arc, PoisonError, RwLock,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
@@ -15,10 +19,10 @@ use hyper::{
     body::{Bytes, Frame, Incoming},
     header::{CONTENT_TYPE, HeaderValue},
     http::request::Parts,
-    server::conn::http1,
+    server::conn::{http1, http2},
     service::service_fn,
 };
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::ServerConfig;
 use serde_json::Value;
 use tokio::{
@@ -50,6 +54,9 @@ pub struct Listener {
     address: SocketAddr,
     tls: Arc<RwLock<Option<Arc<ServerConfig>>>>,
     open: watch::Sender<bool>,
+    frozen: watch::Sender<()>,
+    accepted: Arc<AtomicUsize>,
+    offers_http2: bool,
     _accepts: JoinSet<()>,
 }
 
@@ -64,14 +71,16 @@ impl Listener {
         let mut listener = bind(address).and_then(|socket| socket.listen(BACKLOG)).map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         let (tls, (open, mut is_open), mut accepts) = (Arc::new(RwLock::new(None)), watch::channel(true), JoinSet::new());
-        let current = Arc::clone(&tls);
+        let (frozen, accepted) = (watch::Sender::new(()), Arc::new(AtomicUsize::new(0)));
+        let (current, freezes, count) = (Arc::clone(&tls), frozen.clone(), Arc::clone(&accepted));
         accepts.spawn(async move {
             let mut connections = JoinSet::new();
             loop {
                 tokio::select! {
                     accepted = listener.accept() => if let Ok((stream, _)) = accepted {
                         let tls = current.read().unwrap_or_else(PoisonError::into_inner).clone();
-                        connections.spawn(connection(stream, tls, handler.clone()));
+                        count.fetch_add(1, Ordering::Relaxed);
+                        connections.spawn(until_frozen(connection(stream, tls, handler.clone()), freezes.subscribe()));
                     },
                     Some(_) = connections.join_next(), if !connections.is_empty() => {}
                     Ok(()) = async { is_open.wait_for(|open| !open).await.map(drop) } => {
@@ -87,7 +96,22 @@ impl Listener {
                 }
             }
         });
-        Ok(Self { address, tls, open, _accepts: accepts })
+        Ok(Self { address, tls, open, frozen, accepted, offers_http2: false, _accepts: accepts })
+    }
+
+    /// Makes it offer HTTP/2 once TLS is on.
+    pub(super) fn with_http2(self) -> Self {
+        Self { offers_http2: true, ..self }
+    }
+
+    /// Leaves the present connections open and silent, as a firewall that has forgotten them does. New ones work.
+    pub fn freeze_connections(&self) {
+        self.frozen.send_replace(());
+    }
+
+    /// Returns the number of connections that it has accepted so far.
+    pub fn accepted(&self) -> usize {
+        self.accepted.load(Ordering::Relaxed)
     }
 
     /// With `false`, closes all connections and refuses new ones, as a killed server does.
@@ -108,7 +132,10 @@ impl Listener {
 
     /// Turns on TLS or replaces the certificates, for new connections.
     pub fn set_tls(&self, tls: &Tls) -> Result<(), Error> {
-        let config = tls.server_config().map_err(|error| Error::Setup(format!("invalid TLS settings for a mock: {error}")))?;
+        let mut config = tls.server_config().map_err(|error| Error::Setup(format!("invalid TLS settings for a mock: {error}")))?;
+        if self.offers_http2 {
+            config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
+        }
         *self.tls.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(config));
         Ok(())
     }
@@ -127,23 +154,37 @@ fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-async fn connection<F>(stream: TcpStream, tls: Option<Arc<ServerConfig>>, handler: impl Fn(Parts, Bytes) -> F)
+async fn until_frozen(connection: impl Future<Output = ()>, mut frozen: watch::Receiver<()>) {
+    let mut connection = pin!(connection);
+    tokio::select! {
+        biased;
+        Ok(()) = frozen.changed() => std::future::pending().await,
+        () = &mut connection => {}
+    }
+}
+
+async fn connection<H, F>(stream: TcpStream, tls: Option<Arc<ServerConfig>>, handler: H)
 where
-    F: Future<Output = Result<Response<Body>, Lost>>,
+    H: Fn(Parts, Bytes) -> F + Clone + Send + 'static,
+    F: Future<Output = Result<Response<Body>, Lost>> + Send + 'static,
 {
     // Requests and responses are small, so Nagle's algorithm only adds latency.
     stream.set_nodelay(true).ok();
-    let handler = &handler;
-    let service = service_fn(move |request: Request<Incoming>| async move {
-        let (head, body) = request.into_parts();
-        let body = Limited::new(body, BODY).collect().await.map_err(|_| Lost)?.to_bytes();
-        handler(head, body).await
+    let service = service_fn(move |request: Request<Incoming>| {
+        let (handler, (head, body)) = (handler.clone(), request.into_parts());
+        async move {
+            let body = Limited::new(body, BODY).collect().await.map_err(|_| Lost)?.to_bytes();
+            handler(head, body).await
+        }
     });
     // Failed handshakes, lost responses and client disconnects all end here, and all are expected.
     let Some(config) = tls else {
         return drop(http1::Builder::new().serve_connection(TokioIo::new(stream), service).await);
     };
-    if let Ok(stream) = TlsAcceptor::from(config).accept(stream).await {
+    let Ok(stream) = TlsAcceptor::from(config).accept(stream).await else { return };
+    if stream.get_ref().1.alpn_protocol() == Some(b"h2") {
+        http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await.ok();
+    } else {
         http1::Builder::new().serve_connection(TokioIo::new(stream), service).await.ok();
     }
 }

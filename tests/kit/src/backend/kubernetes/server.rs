@@ -43,6 +43,8 @@ pub struct Received {
     pub verb: &'static str,
     /// The header `Jeroboam-Epoch`.
     pub epoch: Option<String>,
+    /// The header `Authorization`.
+    pub authorization: Option<String>,
 }
 
 #[derive(Debug, Default)]
@@ -66,7 +68,7 @@ impl FakeKubernetes {
     pub fn start() -> Result<Self, Error> {
         let (address, state) = ((Ipv4Addr::LOCALHOST, 0).into(), Arc::new(Mutex::default()));
         let served = Arc::clone(&state);
-        Ok(Self { listener: Listener::start(address, move |head, body| serve(Arc::clone(&served), head, body))?, state })
+        Ok(Self { listener: Listener::start(address, move |head, body| serve(Arc::clone(&served), head, body))?.with_http2(), state })
     }
 
     /// Reads or changes the objects, between two requests.
@@ -92,8 +94,15 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 impl State {
     /// Records a request, and takes its fault from the queue.
     fn receive(&mut self, head: &Parts, request: &KubernetesRequest) -> Option<Fault> {
-        let epoch = head.headers.get("jeroboam-epoch").and_then(|value| value.to_str().ok()).map(str::to_owned);
-        self.received.push_back(Received { method: head.method.to_string(), path: request.path.clone(), verb: request.verb(), epoch });
+        let [epoch, authorization] =
+            ["jeroboam-epoch", "authorization"].map(|name| Some(head.headers.get(name)?.to_str().ok()?.to_owned()));
+        self.received.push_back(Received {
+            method: head.method.to_string(),
+            path: request.path.clone(),
+            verb: request.verb(),
+            epoch,
+            authorization,
+        });
         if self.received.len() > REMEMBERED {
             self.received.pop_front();
         }
