@@ -6,7 +6,7 @@ credentials() { echo "client-certificate: $folder/node.crt, client-key: $folder/
 
 # With curl, because starting kubectl for each attempt is costly.
 can_join() {
-    curl -sf -m 5 --noproxy '*' --cacert "$pki/ca.crt" --cert "$folder/node.crt" --key "$folder/node.key" \
+    curl -sSf -m 5 --noproxy '*' --cacert "$pki/ca.crt" --cert "$folder/node.crt" --key "$folder/node.key" \
         "https://$(endpoint)/api/v1/namespaces/kube-system/configmaps/kubelet-config"
 }
 

@@ -9,5 +9,5 @@ boot() {
     systemctl enable -q --now zookeeper
     service mesos "$(command -v mesos-master)" "--zk=$here/mesos" --quorum=1 --work_dir=/var/lib/mesos "--ip=$ADDRESS" "--hostname=$ADDRESS" "--cluster=$CLUSTER"
     service marathon "$(command -v marathon)" --master "$here/mesos" --zk "$here/marathon" --hostname "$ADDRESS" --http_port "$API_PORT"
-    await 900 Marathon curl -sf --noproxy '*' "http://$ADDRESS:$API_PORT/v2/info"
+    await 900 Marathon curl -sSf --noproxy '*' "http://$ADDRESS:$API_PORT/v2/info"
 }

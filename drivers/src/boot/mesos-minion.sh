@@ -1,7 +1,7 @@
 
 # A minion of the coe mesos: an agent that runs containers with a Docker Engine which only this machine reaches.
 
-is_known() { [[ $(curl -sf --noproxy '*' "http://$MASTERS:5050/slaves") == *"\"hostname\":\"$ADDRESS\""* ]]; }
+is_known() { [[ $(curl -sSf --noproxy '*' "http://$MASTERS:5050/slaves") == *"\"hostname\":\"$ADDRESS\""* ]]; }
 
 boot() {
     local agent

@@ -102,7 +102,7 @@ fn a_mesos_master_starts_zookeeper_mesos_and_marathon() {
     let node = Node::with(&["mesos-master", "marathon"]);
     assert_signal(&node.boot(MESOS.master, "master", ""), "SUCCESS", "master-000002 is up");
     node.assert_called("systemctl enable -q --now zookeeper");
-    node.assert_called(&format!("curl -sf --noproxy * http://10.0.0.5:{}/v2/info", node.port()));
+    node.assert_called(&format!("curl -sSf --noproxy * http://10.0.0.5:{}/v2/info", node.port()));
     assert!(node.command_of("jeroboam-mesos.service").starts_with("mesos-master --zk=zk://10.0.0.5:2181/mesos --quorum=1 "));
     assert!(node.command_of("jeroboam-marathon.service").ends_with(&format!("--hostname 10.0.0.5 --http_port {}", node.port())));
 }
