@@ -110,7 +110,7 @@ const TASKS: &[Task] = &[
         needs: &[Compilers, Docker], run: test_install },
     Task { usage: "check-docs [links] [config] [quickstart]", duration: "1 min", summary: "checks the manual",
         needs: &[Compilers], run: docs::check },
-    Task { usage: "bench [BENCHMARK [OPTION…]]", duration: "15 min", summary: "throughput, memory and failover beside etcd; `bench --help` lists all",
+    Task { usage: "bench [BENCHMARK [OPTION…]]", duration: "90 min", summary: "beside etcd and Magnum, and with thousands of clusters; `bench --help` lists all",
         needs: &[Compilers], run: measure::bench },
     Task { usage: "measure", duration: "5 min", summary: "prints the cost of requests, consensus and failover inside one process",
         needs: &[Compilers], run: |_| measure::in_process() },

@@ -14,11 +14,17 @@ pub(crate) fn bench(arguments: &[&str]) -> Result<()> {
     };
     // The load generator is optimised in the dev profile too.
     cargo::build(&["bench"])?;
+    run(&member, arguments)?;
+    // Magnum's services would disturb the other benchmarks.
+    if arguments.is_empty() { run(&member, &["peer"]) } else { Ok(()) }
+}
+
+fn run(member: &str, arguments: &[&str]) -> Result<()> {
     let (bench, cloud) = (cargo::program("bench"), OpenStack::shared()?);
     let started = (arguments.first() == Some(&"peer")).then(|| cloud.up(&["neutron", "glance", "nova", "magnum"])).transpose()?;
     let variables = started.as_ref().map(|_| cloud.variables()).unwrap_or_default();
-    let etcd = programs::etcd()?;
-    cmd!("{bench} {arguments...} --jeroboam {member} --etcd {etcd}/usr/bin/etcd").envs(&variables).limit(6 * 3600).run()
+    let etcd = files::variable("BENCH_ETCD").map_or_else(|| programs::etcd().map(|root| format!("{root}/usr/bin/etcd")), Ok)?;
+    cmd!("{bench} {arguments...} --jeroboam {member}").env("BENCH_ETCD", &etcd).envs(&variables).limit(6 * 3600).run()
 }
 
 /// These tests print times and check nothing, so the other suites leave them out.

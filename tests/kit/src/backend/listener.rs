@@ -41,12 +41,12 @@ const BODY: usize = 1 << 20;
 const BACKLOG: u32 = 1024;
 
 /// A response body.
-pub(super) type Body = UnsyncBoxBody<Bytes, Infallible>;
+pub type Body = UnsyncBoxBody<Bytes, Infallible>;
 
 /// Breaks the connection instead of responding.
 #[derive(Debug, thiserror::Error)]
 #[error("the response is lost")]
-pub(super) struct Lost;
+pub struct Lost;
 
 /// A listening port. It ends with all its connections when dropped.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ pub struct Listener {
 
 impl Listener {
     /// Listens without TLS, and passes the head and the body of each request to `handler`.
-    pub(super) fn start<H, F>(address: SocketAddr, handler: H) -> Result<Self, Error>
+    pub fn start<H, F>(address: SocketAddr, handler: H) -> Result<Self, Error>
     where
         H: Fn(Parts, Bytes) -> F + Clone + Send + Sync + 'static,
         F: Future<Output = Result<Response<Body>, Lost>> + Send + 'static,
@@ -100,7 +100,7 @@ impl Listener {
     }
 
     /// Makes it offer HTTP/2 once TLS is on.
-    pub(super) fn with_http2(self) -> Self {
+    pub fn with_http2(self) -> Self {
         Self { offers_http2: true, ..self }
     }
 
@@ -190,7 +190,7 @@ where
 }
 
 /// Returns a response in JSON or, if its body is a string or null, in plain text.
-pub(super) fn response(answer: Answer) -> Response<Body> {
+pub fn response(answer: Answer) -> Response<Body> {
     let mut response = match answer.body {
         Value::Null => whole("text/plain", Bytes::new()),
         Value::String(text) => whole("text/plain", text.into()),
@@ -204,13 +204,13 @@ pub(super) fn response(answer: Answer) -> Response<Body> {
 }
 
 /// Returns 200 with this body.
-pub(super) fn whole(content_type: &'static str, body: Bytes) -> Response<Body> {
+pub fn whole(content_type: &'static str, body: Bytes) -> Response<Body> {
     let mut response = Response::new(Full::new(body).boxed_unsync());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }
 
 /// Returns 200 with a body that is sent as it is produced.
-pub(super) fn streamed(chunks: impl Stream<Item = Bytes> + Send + 'static) -> Response<Body> {
+pub fn streamed(chunks: impl Stream<Item = Bytes> + Send + 'static) -> Response<Body> {
     Response::new(StreamBody::new(chunks.map(|chunk| Ok(Frame::data(chunk)))).boxed_unsync())
 }

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand, builder::RangedU64ValueParser};
+use clap::{Args, Parser, Subcommand, ValueEnum, builder::RangedU64ValueParser};
 
-/// Benchmark Jeroboam and print Markdown; without a command: throughput, failover, large and capacity
+/// Benchmark Jeroboam and print Markdown; without a command: throughput, failover, large, capacity, and fleet on both backends
 #[derive(Debug, Parser)]
 #[command(name = "bench")]
 pub(crate) struct Arguments {
@@ -12,7 +12,7 @@ pub(crate) struct Arguments {
     #[arg(long, global = true, value_name = "FILE")]
     pub jeroboam: Option<PathBuf>,
     /// The etcd binary
-    #[arg(long, global = true, value_name = "FILE", default_value = "etcd")]
+    #[arg(long, global = true, value_name = "FILE", env = "BENCH_ETCD", default_value = "etcd")]
     pub etcd: PathBuf,
     /// Duration of each load on each system, in seconds
     #[arg(long, global = true, env = "BENCH_SECONDS", default_value_t = 8, value_parser = RangedU64ValueParser::<u32>::new().range(1..=3600))]
@@ -30,13 +30,51 @@ pub(crate) struct Arguments {
     pub what: Option<Benchmark>,
 }
 
+/// The kind of the clusters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Backend {
+    /// Idle clusters of the driver local, on one Docker Engine
+    Docker,
+    /// Changing clusters of the driver openstack, with ten nodes and an API of their own, over TLS
+    Kubernetes,
+}
+
+/// The group of the fleet benchmark.
+#[derive(Clone, Debug, PartialEq, Eq, Args)]
+pub(crate) struct Fleet {
+    /// The kind of the clusters
+    #[arg(long, value_enum, default_value_t = Self::default().backend)]
+    pub backend: Backend,
+    /// The number of clusters [default: 100000 on docker, 10000 on kubernetes]
+    #[arg(long, value_parser = RangedU64ValueParser::<usize>::new().range(1..=1_000_000))]
+    pub clusters: Option<usize>,
+    /// The number of members
+    #[arg(long, default_value_t = Self::default().members, value_parser = RangedU64ValueParser::<u16>::new().range(3..=50))]
+    pub members: u16,
+}
+
+impl Default for Fleet {
+    fn default() -> Self {
+        Self { backend: Backend::Docker, clusters: None, members: 3 }
+    }
+}
+
+impl Fleet {
+    pub(crate) fn clusters(&self) -> usize {
+        self.clusters.unwrap_or(if self.backend == Backend::Docker { 100_000 } else { 10_000 })
+    }
+}
+
 /// The groups of the capacity benchmark.
 #[derive(Clone, Debug, PartialEq, Eq, Args)]
 pub(crate) struct Capacity {
+    /// The kind of the clusters
+    #[arg(long, value_enum, default_value_t = Self::default().backend)]
+    pub backend: Backend,
     /// The sizes of the Raft groups; a comma-separated list. The first is the base of "linear", and runs beside each other one
     #[arg(long, value_delimiter = ',', default_values_t = Self::default().members, value_parser = RangedU64ValueParser::<u16>::new().range(1..=50))]
     pub members: Vec<u16>,
-    /// Each member's quota in percent of a core. The quotas of the first and the largest group should leave 40% of a core free
+    /// Each member's quota in percent of a core. The quotas of the first and the largest group should leave 80% of a core for the backend, or 40% on docker
     #[arg(long, default_value_t = Self::default().quota, value_parser = RangedU64ValueParser::<u32>::new().range(1..=10_000))]
     pub quota: u32,
 }
@@ -44,7 +82,7 @@ pub(crate) struct Capacity {
 /// Fits on two cores.
 impl Default for Capacity {
     fn default() -> Self {
-        Self { members: vec![3, 5, 9], quota: 13 }
+        Self { backend: Backend::Kubernetes, members: vec![3, 5, 9], quota: 10 }
     }
 }
 
@@ -60,14 +98,7 @@ pub(crate) enum Benchmark {
     /// Find how many clusters Raft groups of several sizes poll on time, with a CPU quota per member; needs root
     Capacity(Capacity),
     /// Create and poll very many clusters, then kill the leader
-    Fleet {
-        /// The number of clusters
-        #[arg(long, default_value_t = 100_000, value_parser = RangedU64ValueParser::<usize>::new().range(1..=1_000_000))]
-        clusters: usize,
-        /// The number of members
-        #[arg(long, default_value_t = 3, value_parser = RangedU64ValueParser::<u16>::new().range(3..=50))]
-        members: u16,
-    },
+    Fleet(Fleet),
     /// Check that the cost of a list page does not grow with the number of objects
     Lists,
     /// Compare with recorded Magnum figures, using tokens of a real Keystone

@@ -16,6 +16,8 @@ use crate::{Peer, Process, READ_OBJECTS, Result};
 pub(crate) const TOKEN: &str = "bench-token";
 /// The token of another project, whose objects are interleaved with those of the first.
 pub(crate) const NEIGHBOUR: &str = "neighbour-token";
+/// The token of an administrator.
+pub(crate) const ADMIN: &str = "admin-token";
 /// The time limit for a member to become ready. One that joins may first receive a large snapshot.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -28,6 +30,8 @@ pub(crate) struct Settings {
     pub ports: Vec<u16>,
     /// Whether callers are known from a file of tokens.
     pub tokens: bool,
+    /// The number of further projects in that file; see [`tenant`].
+    pub tenants: usize,
     /// Keys of the configuration, `KEY=VALUE`.
     pub set: Vec<String>,
     /// The backup from which the first member is restored, instead of bootstrapping.
@@ -40,7 +44,7 @@ impl Default for Settings {
     /// Three members without an engine, since no bays are created.
     fn default() -> Self {
         let set = vec!["drivers.docker.endpoint=".to_owned()];
-        Self { name: "jeroboam".to_owned(), ports: vec![24511, 24521, 24531], tokens: true, set, backup: None, first: 1 }
+        Self { name: "jeroboam".to_owned(), ports: vec![24511, 24521, 24531], tokens: true, tenants: 0, set, backup: None, first: 1 }
     }
 }
 
@@ -67,10 +71,12 @@ impl Cluster {
         finish(Command::new(&program).args(["pki", "init", "--dir"]).arg(&pki))?;
         let group = OsRandom.uuid().to_string();
         finish(Command::new(&program).args(["pki", "member", "--cluster", &group]).args(numbers).arg("--dir").arg(&pki))?;
-        let token = |token: &str, who: &str| {
-            format!("[[token]]\ntoken = \"{token}\"\nproject_id = \"{who}\"\nuser_id = \"{who}\"\nroles = [\"member\"]\n\n")
+        let entry = |token: &str, project: &str, role: &str| {
+            format!("[[token]]\ntoken = \"{token}\"\nproject_id = \"{project}\"\nuser_id = \"{project}\"\nroles = [\"{role}\"]\n\n")
         };
-        std::fs::write(directory.join("tokens.toml"), token(TOKEN, "bench") + &token(NEIGHBOUR, "neighbour"))?;
+        let fixed = [entry(TOKEN, "bench", "member"), entry(NEIGHBOUR, "neighbour", "member"), entry(ADMIN, "admin", "admin")];
+        let tenants = (0..settings.tenants).map(tenant).map(|name| entry(&name, &name, "member"));
+        std::fs::write(directory.join("tokens.toml"), String::from_iter(fixed.into_iter().chain(tenants)))?;
         let ports = settings.ports.clone();
         let mut cluster = Self { directory, settings, members: Vec::new(), program, restored: None };
         for (position, port) in ports.into_iter().enumerate() {
@@ -169,6 +175,11 @@ impl Cluster {
     }
 }
 
+/// Returns the name of a further project, which is also its token.
+pub(crate) fn tenant(number: usize) -> String {
+    format!("tenant-{number}")
+}
+
 /// Returns a typical template as JSON.
 pub(crate) fn template(name: &str) -> String {
     serde_json::json!({"name": name, "flavor_id": "m1.small", "master_flavor_id": null, "image_id": "fedora-21-atomic",
@@ -205,8 +216,7 @@ pub(crate) fn finish(command: &mut Command) -> Result<()> {
 
 /// Fetches a text with the token of the measured project.
 pub(crate) fn get(url: &str) -> Result<String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let text = runtime.block_on(async {
+    let text = crate::runtime()?.block_on(async {
         let request = reqwest::Client::new().get(url).header("x-auth-token", TOKEN).timeout(Duration::from_secs(30));
         request.send().await?.error_for_status()?.text().await
     })?;

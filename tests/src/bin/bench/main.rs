@@ -1,6 +1,7 @@
 //! `make bench`: measures the release build, prints Markdown, and compares the results with their goals.
 //!
-//! Without a command it runs `throughput`, `failover`, `large` and `conduct::capacity`. A missed goal does not change the exit status.
+//! Without a command it runs `throughput`, `failover`, `large`, `conduct::capacity`, and `conduct::fleet` on both backends. A missed goal
+//! does not change the exit status.
 
 mod arguments;
 mod backup;
@@ -21,12 +22,12 @@ mod usage;
 
 use std::{process::ExitCode, time::Duration};
 
-use arguments::{Arguments, Benchmark, Capacity};
+use arguments::{Arguments, Backend, Benchmark, Capacity, Fleet};
 use clap::Parser;
 use load::Call;
 
 /// An error message that ends the run.
-type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// The number of objects that reads choose from.
 const READ_OBJECTS: usize = 1000;
@@ -81,6 +82,11 @@ fn pause(length: Duration) {
     std::thread::sleep(length);
 }
 
+/// Returns a runtime for requests that are not measured.
+fn runtime() -> Result<tokio::runtime::Runtime> {
+    Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?)
+}
+
 fn main() -> ExitCode {
     match run(&Arguments::parse()) {
         Ok(()) => ExitCode::SUCCESS,
@@ -99,13 +105,16 @@ fn run(arguments: &Arguments) -> Result<()> {
             goals.extend(failover::run(arguments)?);
             goals.extend(large::run(given)?);
             goals.extend(conduct::capacity::run(arguments, &Capacity::default())?);
+            for backend in [Backend::Kubernetes, Backend::Docker] {
+                goals.extend(conduct::fleet::run(given, &Fleet { backend, ..Fleet::default() })?);
+            }
             goals
         }
         None | Some(Benchmark::Throughput) => throughput::run(arguments)?,
         Some(Benchmark::Failover) => failover::run(arguments)?,
         Some(Benchmark::Large) => large::run(given)?,
         Some(Benchmark::Capacity(plan)) => conduct::capacity::run(arguments, plan)?,
-        Some(Benchmark::Fleet { clusters, members }) => return conduct::fleet::run(given, *clusters, *members),
+        Some(Benchmark::Fleet(plan)) => conduct::fleet::run(given, plan)?,
         Some(Benchmark::Lists) => return lists::run(given),
         Some(Benchmark::Backup { objects, members }) => return backup::run(given, *objects, *members),
         Some(Benchmark::Peer) => return peer::run(arguments),

@@ -17,6 +17,11 @@ pub(crate) fn cpu_us(pids: &[u32]) -> Result<u64> {
     Ok(ticks * 10_000)
 }
 
+/// Returns the CPU time of each of these processes.
+pub(crate) fn cpu_seconds(pids: &[u32]) -> Result<Vec<f64>> {
+    pids.iter().map(|pid| Ok(cpu_us(&[*pid])? as f64 / 1e6)).collect()
+}
+
 /// Bytes that a process occupies now, and the most that it ever did, or did since [`forget_peak`].
 pub(crate) fn resident(pid: u32) -> Result<(u64, u64)> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;

@@ -20,7 +20,10 @@ mod stack;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::Ipv4Addr,
+};
 
 use serde_json::Value;
 
@@ -62,6 +65,8 @@ pub struct Cloud {
     pub retired_flavors: BTreeSet<String>,
     /// The most resources that requests may create in a collection of Neutron, or in `servers`; and the `gigabytes` of all volumes.
     pub quotas: BTreeMap<&'static str, u64>,
+    /// The address of the next floating IP.
+    pub next_floating_ip: Ipv4Addr,
     /// The ends of actions on servers and load balancers: the time, collection, ID and new status.
     transitions: BTreeSet<(u64, &'static str, String, &'static str)>,
     /// By ID, including the deleted ones.

@@ -70,7 +70,8 @@ impl Cloud {
                 if let Some(refusal) = self.association_error(&new) {
                     return Some(refusal);
                 }
-                new["floating_ip_address"] = self.next_address("172.24").into();
+                new["floating_ip_address"] = self.next_floating_ip.to_string().into();
+                self.next_floating_ip = (self.next_floating_ip.to_bits() + 1).into();
                 ("floatingip", self.resources.add("floatingips", new))
             }
             _ => return None,
@@ -78,16 +79,16 @@ impl Cloud {
         Some(done(201, json!({kind: created}), Outcome::Made, text(&created, "id").to_owned()))
     }
 
-    fn next_address(&mut self, prefix: &str) -> String {
+    fn next_address(&mut self) -> String {
         self.next += 1;
-        format!("{prefix}.{}.{}", self.next / 250, self.next % 250 + 2)
+        format!("10.0.{}.{}", self.next / 250, self.next % 250 + 2)
     }
 
     /// Creates a port on the subnet in its `fixed_ips`, and returns it.
     pub fn add_port(&mut self, mut port: Value) -> Value {
         let subnet = self.resources.find("subnets", text(&port["fixed_ips"][0], "subnet_id"));
         port["network_id"] = subnet.map_or(Value::Null, |subnet| subnet["network_id"].clone());
-        port["fixed_ips"] = json!([{"subnet_id": port["fixed_ips"][0]["subnet_id"], "ip_address": self.next_address("10.0")}]);
+        port["fixed_ips"] = json!([{"subnet_id": port["fixed_ips"][0]["subnet_id"], "ip_address": self.next_address()}]);
         self.resources.add("ports", port)
     }
 

@@ -27,6 +27,7 @@ impl Default for Cloud {
             deleted_servers: [].into(),
             retired_flavors: [].into(),
             quotas: [].into(),
+            next_floating_ip: [172, 24, 0, 2].into(),
             transitions: [].into(),
             stacks: [].into(),
             volume_actions: [].into(),

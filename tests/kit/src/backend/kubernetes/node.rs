@@ -35,18 +35,18 @@ impl Kubernetes {
                 self.remove(&format!("{NODES}/{name}"));
             }
         }
-        for Node { name, uid, address, boot } in nodes {
-            let status = json!({
-                "conditions": [{"type": "Ready", "status": "True"}],
-                "addresses": address.as_ref().map(|address| json!([{"type": "InternalIP", "address": address}])),
-                "capacity": {"cpu": "2", "memory": "4Gi"},
-                "nodeInfo": {"bootID": boot},
-            });
-            self.patch(
-                &format!("{NODES}/{name}"),
-                &json!({"metadata": {"uid": uid}, "spec": {"podCIDR": "10.1.0.0/24"}, "status": status}),
-            );
-        }
+        nodes.iter().for_each(|node| self.add_node(node));
+    }
+
+    /// Registers a node, as its kubelet does.
+    pub fn add_node(&mut self, Node { name, uid, address, boot }: &Node) {
+        let status = json!({
+            "conditions": [{"type": "Ready", "status": "True"}],
+            "addresses": address.as_ref().map(|address| json!([{"type": "InternalIP", "address": address}])),
+            "capacity": {"cpu": "2", "memory": "4Gi"},
+            "nodeInfo": {"bootID": boot},
+        });
+        self.patch(&format!("{NODES}/{name}"), &json!({"metadata": {"uid": uid}, "spec": {"podCIDR": "10.1.0.0/24"}, "status": status}));
     }
 
     /// Sets a node's condition `Ready` to `True`, `False` or `Unknown`.

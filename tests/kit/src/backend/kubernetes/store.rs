@@ -52,8 +52,11 @@ impl Change {
 pub struct Kubernetes {
     /// Whether `/readyz` reports that etcd has failed.
     pub etcd_failed: bool,
+    /// The most items of a page, if the request has a limit. A server may return fewer than that limit, and the default of two makes small
+    /// tests need several pages.
+    pub page_size: usize,
     objects: BTreeMap<String, Value>,
-    pub(super) version: u64,
+    version: u64,
     history: VecDeque<Arc<Change>>,
     /// The oldest version from which a watch can start.
     oldest: u64,
@@ -62,8 +65,8 @@ pub struct Kubernetes {
 
 impl Default for Kubernetes {
     fn default() -> Self {
-        let watches = broadcast::Sender::new(HISTORY);
-        let mut new = Self { etcd_failed: false, objects: BTreeMap::new(), version: 0, history: VecDeque::new(), oldest: 0, watches };
+        let (objects, history, watches) = (BTreeMap::new(), VecDeque::new(), broadcast::Sender::new(HISTORY));
+        let mut new = Self { etcd_failed: false, page_size: 2, objects, version: 0, history, oldest: 0, watches };
         for name in ["default", "kube-system"] {
             new.set(&format!("/api/v1/namespaces/{name}"), json!({}));
         }
@@ -74,6 +77,11 @@ impl Default for Kubernetes {
 }
 
 impl Kubernetes {
+    /// Returns the resource version of the last change.
+    pub fn version(&self) -> u64 {
+        self.version
+    }
+
     /// Returns the object at a path, or null.
     pub fn get(&self, path: &str) -> Value {
         Target::parse(path).and_then(|target| self.find(&target)).cloned().unwrap_or_default()
@@ -153,7 +161,7 @@ impl Kubernetes {
     }
 
     /// Returns the lines of a watch, or `None` for any other request.
-    pub(in crate::backend) fn watch(&self, request: &KubernetesRequest) -> Option<BoxStream<'static, Bytes>> {
+    pub fn watch(&self, request: &KubernetesRequest) -> Option<BoxStream<'static, Bytes>> {
         let target = Target::parse(&request.path).filter(|_| request.verb() == "api.watch")?;
         let number = |name: &str| request.parameter(name).and_then(|text| text.parse::<u64>().ok()).filter(|number| *number > 0);
         let (from, timeout) = (number("resourceVersion").unwrap_or(self.version), number("timeoutSeconds").unwrap_or(WATCH_TIMEOUT_S));

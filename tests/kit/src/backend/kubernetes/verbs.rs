@@ -12,8 +12,6 @@ use crate::backend::{
     world::{Answer, Effect, done, looked},
 };
 
-/// The most items of a page, if the request has a limit. A server may return fewer than that limit, and so small tests need several pages.
-const PAGE: usize = 2;
 const ETCD_FAILED: &str = "[-]etcd failed: reason withheld\nreadyz check failed\n";
 const MODIFIED: &str = "the object has been modified; please apply your changes to the latest version and try again";
 
@@ -53,12 +51,15 @@ impl Kubernetes {
     }
 
     fn page(&self, target: &Target, request: &KubernetesRequest) -> Value {
-        let limit = request.parameter("limit").and_then(|limit| limit.parse().ok()).map_or(usize::MAX, |limit: usize| limit.clamp(1, PAGE));
+        let limit = request
+            .parameter("limit")
+            .and_then(|limit| limit.parse().ok())
+            .map_or(usize::MAX, |limit: usize| limit.clamp(1, self.page_size));
         let start = request.parameter("continue").unwrap_or_default();
         let mut selected = self.collection(target).filter(|(key, object)| **key >= start && request.selects(object));
         let mut items: Vec<Value> = selected.by_ref().take(limit).map(|(_, object)| object.clone()).collect();
         items.iter_mut().for_each(|item| merge(item, &json!({"apiVersion": null, "kind": null})));
-        let mut metadata = json!({"resourceVersion": self.version.to_string()});
+        let mut metadata = json!({"resourceVersion": self.version().to_string()});
         merge(&mut metadata, &json!({"continue": selected.next().map(|(key, _)| key)}));
         json!({"apiVersion": target.resource.api_version, "kind": format!("{}List", target.resource.kind), "metadata": metadata, "items": items})
     }

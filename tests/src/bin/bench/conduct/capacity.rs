@@ -8,19 +8,24 @@
 
 use std::{io::ErrorKind, time::Duration};
 
-use super::{Group, Observed, leader_and_others, quota::Quotas};
+use tokio::runtime::Runtime;
+
+use super::{
+    group::{Activity, Group, Observed},
+    leader_and_others,
+    quota::Quotas,
+};
 use crate::{
     Peer as _, Result,
-    arguments::{Arguments, Capacity},
+    arguments::{Arguments, Backend, Capacity},
     goal::Goal,
     plot::Plot,
     stall,
 };
 
-/// A short interval, so that a few thousand clusters use up a member. The capacity grows in proportion to it.
+/// A short interval, so that a few thousand clusters use up a member. The capacity grows in proportion to it. Changes and heartbeats
+/// are as frequent per poll as with the default interval.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The clusters per member of the first step.
-const FIRST: usize = 200;
 /// The most steps for one comparison.
 const STEPS_MAX: usize = 100;
 
@@ -42,7 +47,7 @@ impl Passed {
     }
 
     fn print(&self, base: &Self) {
-        let Self { clusters, observed: Observed { window, seconds, cores }, leader } = self;
+        let Self { clusters, observed: Observed { window, seconds, cores, .. }, leader } = self;
         let (members, share, polls) = (cores.len(), self.of_linear(base), window.polls as f64 / seconds);
         let (per_poll, (leader, others)) = (cores.iter().sum::<f64>() * 1e6 / polls, leader_and_others(cores, *leader));
         let (leader, others, moves) = (leader * 100.0, others * 100.0, window.moves);
@@ -53,9 +58,9 @@ impl Passed {
 /// Prints the table and returns the goals.
 pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
     let (&base, sizes) = plan.members.split_first().filter(|(_, sizes)| !sizes.is_empty()).ok_or("--members needs at least two sizes")?;
-    let mut pairs = Vec::new();
+    let (runtime, mut pairs) = (crate::runtime()?, Vec::new());
     for &members in sizes {
-        let start = |slots| Group::start(arguments.jeroboam.as_deref(), slots, INTERVAL);
+        let start = |slots| Group::start(&runtime, arguments.jeroboam.as_deref(), plan.backend, slots, INTERVAL);
         let mut groups = [start(0..base)?, start(base..base + members)?];
         let quotas = match Quotas::new(&groups.iter().flat_map(|group| group.members.pids()).collect::<Vec<_>>()) {
             Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) => {
@@ -64,7 +69,7 @@ pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
             }
             quotas => quotas?,
         };
-        pairs.push(climb(&mut groups, &quotas, plan.quota)?);
+        pairs.push(climb(&runtime, &mut groups, &quotas, plan)?);
     }
     println!("Each member has {}% of a core, and polls its clusters every {INTERVAL:?}. Each two rows ran at the same time.\n", plan.quota);
     println!("| Members | Clusters | Of linear | Polls/s | CPU µs per poll | Leader's CPU, % | Others' CPU, % | Changes of owner |");
@@ -81,18 +86,19 @@ pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
     let series = [("measured", measured), ("linear", points(&|base, other| 100.0 * other.members() / base.members()))];
     Plot { title: "Clusters polled on time, in percent of the first group's", x_label: "members", series }.save(arguments, "capacity")?;
     let goal = |[base, other]: &[Passed; 2]| {
-        Goal::at_least(format!("capacity of {} members", other.members()), other.of_linear(base), 0.8, "× linear")
+        Goal::at_least(format!("capacity of {} members", other.members()), other.of_linear(base), 0.85, "× linear")
     };
     Ok(pairs.iter().map(goal).collect())
 }
 
 /// Adds clusters to both groups until both have failed. A group that has failed keeps running, so that the host's load stays the same.
-fn climb(groups: &mut [Group; 2], quotas: &Quotas, percent: u32) -> Result<[Passed; 2]> {
-    let (mut each, mut climbing, mut passed) = (FIRST, vec![0, 1], [None, None]);
+fn climb(runtime: &Runtime, groups: &mut [Group; 2], quotas: &Quotas, plan: &Capacity) -> Result<[Passed; 2]> {
+    let (percent, first) = (plan.quota, if plan.backend == Backend::Docker { 200 } else { 20 });
+    let (mut each, mut climbing, mut passed) = (first, vec![0, 1], [None, None]);
     for _ in 0..STEPS_MAX {
         quotas.set(None)?;
         for &side in &climbing {
-            groups[side].grow(each * groups[side].members.size())?;
+            groups[side].grow(runtime, each * groups[side].members.size())?;
         }
         quotas.set(Some(percent))?;
         let (mut busiest, mut late) = (0.0_f64, climbing.clone());
@@ -100,11 +106,11 @@ fn climb(groups: &mut [Group; 2], quotas: &Quotas, percent: u32) -> Result<[Pass
             let observed = stall::repeat(|| {
                 // A gap that began during the creates or a stall would count otherwise.
                 crate::pause(groups[0].gap_limit());
-                Group::observe(groups, 3)
+                Group::observe(runtime, groups, 3, Activity::Changing)
             })?;
             for (side, observed) in observed.into_iter().enumerate().filter(|(side, _)| climbing.contains(side)) {
                 let (group, used) = (&groups[side], observed.cores.iter().copied().fold(0.0, f64::max) * 100.0 / f64::from(percent));
-                let (members, clusters, on_time) = (group.members.size(), group.clusters, observed.window.on_time);
+                let (members, clusters, on_time) = (group.members.size(), group.clusters.len(), observed.window.on_time);
                 eprintln!("bench: {members} members, {clusters} clusters: {on_time} on time, {:.0}% of the quota", used * 100.0);
                 if late.contains(&side) && keeps_up(&observed, clusters) {
                     late.retain(|other| *other != side);
@@ -119,11 +125,11 @@ fn climb(groups: &mut [Group; 2], quotas: &Quotas, percent: u32) -> Result<[Pass
         climbing.retain(|side| !late.contains(side));
         if climbing.is_empty() {
             let [Some(base), Some(other)] = passed else {
-                return Err(format!("a group does not keep up with {FIRST} clusters per member; raise --quota").into());
+                return Err(format!("a group does not keep up with {first} clusters per member; raise --quota").into());
             };
             return Ok([base, other]);
         }
-        each += each * step_percent(busiest) / 100;
+        each += (each * step_percent(busiest)).div_ceil(100);
     }
     Err("the quota has no effect".into())
 }

@@ -2,45 +2,105 @@
 
 use std::{
     path::Path,
+    slice,
     time::{Duration, Instant},
 };
 
-use super::{Group, leader_and_others, wait_until};
-use crate::{Peer as _, Result, jeroboam, stall, usage};
+use tokio::runtime::Runtime;
+
+use super::{
+    group::{Activity, Group, Observed},
+    leader_and_others, wait_until,
+};
+use crate::{
+    Peer as _, Result,
+    arguments::{Backend, Fleet},
+    goal::Goal,
+    jeroboam, stall, usage,
+};
 
 /// The default of `conductor.poll_max`.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// Prints the table.
-pub(crate) fn run(given: Option<&Path>, clusters: usize, members: u16) -> Result<()> {
-    let mut group = Group::start(given, 0..members, INTERVAL)?;
-    let (pids, leader, began) = (group.members.pids(), group.members.leader()?, Instant::now());
-    println!("| {clusters} clusters on {members} members | Result |\n|---|---|");
-    let cpu = Group::cpu_of(&pids, || group.grow(clusters))?;
+/// Prints the table and returns the goals.
+pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
+    let (runtime, clusters) = (crate::runtime()?, plan.clusters());
+    let mut group = Group::start(&runtime, given, plan.backend, 0..plan.members, INTERVAL)?;
+    let (pids, began) = (group.members.pids(), Instant::now());
+    println!("| {clusters} clusters of {:?} on {} members | Result |\n|---|---|", plan.backend, plan.members);
+    group.grow(&runtime, clusters)?;
     println!("| Until all are complete and polled | {:.0?} |", began.elapsed());
-    let (own, others) = leader_and_others(&cpu, leader);
-    let per_create = |seconds: f64| seconds * 1e3 / clusters as f64;
-    println!("| CPU ms per create: leader / each other member | {:.2} / {:.2} |", per_create(own), per_create(others));
+    let per_create = usage::cpu_seconds(&pids)?.into_iter().map(|seconds| seconds * 1e3 / clusters as f64);
+    print_members(&group, "CPU ms per cluster until then", per_create)?;
 
-    let observed = stall::repeat(|| Group::observe(std::slice::from_ref(&group), 1))?.remove(0);
-    let (own, others) = leader_and_others(&observed.cores, group.members.leader()?);
-    println!("| Polled on time | {} clusters, {:.0} polls/s |", observed.window.on_time, observed.window.polls as f64 / observed.seconds);
-    println!("| Changes of owner | {} |", observed.window.moves);
-    println!("| CPU % of a core while polling: leader / each other member | {:.1} / {:.1} |", own * 100.0, others * 100.0);
-    let memory = pids.iter().map(|pid| Ok(usage::resident_mib(&[*pid])? as f64)).collect::<Result<Vec<_>>>()?;
-    let (own, others) = leader_and_others(&memory, group.members.leader()?);
-    println!("| Memory MiB: leader / each other member | {own:.0} / {others:.0} |");
-
+    let calls = |group: &Group| group.cloud().map_or(0, ::fleet::Cloud::calls);
+    let (calls, idle) = stall::repeat(|| {
+        let (before, idle) = (calls(&group), observe(&runtime, &mut group, Activity::Idle)?);
+        Ok((calls(&group) - before, idle))
+    })?;
+    print_polls(&group, "idle", &idle)?;
+    let mut goals = Vec::new();
+    if plan.backend == Backend::Kubernetes {
+        let per_minute = calls as f64 * 60.0 / idle.seconds / clusters as f64;
+        println!("| Calls to the cloud per idle cluster and minute | {per_minute:.2} |");
+        goals.push(Goal::at_most("calls to the cloud per idle cluster", per_minute, 0.3, "a minute"));
+        goals.push(change(&runtime, &mut group)?);
+    }
+    let peaks = pids.iter().map(|pid| Ok((usage::resident(*pid)?.1 >> 20) as f64)).collect::<Result<Vec<_>>>()?;
+    print_members(&group, "Peak memory MiB", peaks.iter().copied())?;
     println!("| Expired leases so far | {} |", expired_leases(&group)?);
+    let (orphaned, takeover) = take_over(&mut group)?;
+    goals.push(match plan.backend {
+        Backend::Docker => Goal::at_most(format!("until a killed member's {orphaned} clusters are polled again"), takeover, 10.0, "s"),
+        Backend::Kubernetes => {
+            let most = peaks.into_iter().fold(0.0, f64::max);
+            Goal::at_most(format!("memory of a member, with {clusters} Kubernetes clusters"), most, 1024.0, "MiB")
+        }
+    });
+    println!();
+    Ok(goals)
+}
 
+fn observe(runtime: &Runtime, group: &mut Group, activity: Activity) -> Result<Observed> {
+    Ok(Group::observe(runtime, slice::from_mut(group), 1, activity)?.remove(0))
+}
+
+fn change(runtime: &Runtime, group: &mut Group) -> Result<Goal> {
+    let mut changing = stall::repeat(|| observe(runtime, group, Activity::Changing))?;
+    print_polls(group, "1% change each minute", &changing)?;
+    changing.delays.sort();
+    let (count, delays) = (changing.delays.len(), &changing.delays);
+    let (median, longest) = delays.get(count / 2).zip(delays.last()).ok_or("no node has failed")?;
+    println!("| Until a node that is not ready shows, of {count}: median / longest | {median:.1?} / {longest:.1?} |");
+    Ok(Goal::at_most("until a node that is not ready shows", longest.as_secs_f64(), 15.0, "s"))
+}
+
+/// Kills the leader. Returns the number of its clusters, and the seconds until other members have polled them.
+fn take_over(group: &mut Group) -> Result<(usize, f64)> {
     let leader = group.members.leader()?;
     let (number, began) = (leader as u64 + 1, Instant::now());
-    let orphaned = group.engine.polled_by(number);
-    group.engine.begin_window();
+    let orphaned = group.polls().polled_by(number);
+    group.polls().begin_window();
     group.members.kill(leader)?;
-    wait_until("the leader's clusters are polled again", 10 * INTERVAL, || group.engine.polled_by(number) == 0)?;
-    println!("| `kill -9` of the leader, until others have polled its {orphaned} clusters | {:.1?} |", began.elapsed());
-    println!("| Changes of owner meanwhile | {} |", group.engine.window(INTERVAL).moves);
+    wait_until("the leader's clusters are polled again", 10 * INTERVAL, || group.polls().polled_by(number) == 0)?;
+    let seconds = began.elapsed().as_secs_f64();
+    println!("| `kill -9` of the leader, until others have polled its {orphaned} clusters | {seconds:.1} s |");
+    println!("| Changes of owner meanwhile | {} |", group.polls().window(INTERVAL).moves);
+    let survivors = group.members.pids().into_iter().enumerate().filter(|(member, _)| *member != leader);
+    let peaks = survivors.map(|(_, pid)| Ok(usage::resident(pid)?.1 >> 20)).collect::<Result<Vec<_>>>()?;
+    println!("| Peak memory MiB of the largest survivor | {} |", peaks.into_iter().max().unwrap_or_default());
+    Ok((orphaned, seconds))
+}
+
+fn print_polls(group: &Group, activity: &str, Observed { window, seconds, cores, .. }: &Observed) -> Result<()> {
+    let (on_time, rate, moves) = (window.on_time, window.polls as f64 / seconds, window.moves);
+    println!("| Polled on time, {activity} | {on_time} clusters, {rate:.0} polls/s, {moves} changes of owner |");
+    print_members(group, "CPU % of a core meanwhile", cores.iter().map(|cores| cores * 100.0))
+}
+
+fn print_members(group: &Group, measure: &str, values: impl Iterator<Item = f64>) -> Result<()> {
+    let (own, others) = leader_and_others(&Vec::from_iter(values), group.members.leader()?);
+    println!("| {measure}: leader / each other member | {own:.1} / {others:.1} |");
     Ok(())
 }
 

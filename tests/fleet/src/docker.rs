@@ -1,13 +1,11 @@
-//! A Docker Engine that responds at once and notes when each cluster is polled.
-//!
-//! The mocks of `jepsen` journal every call. This one must stay cheap, because it shares the cores with the members.
+//! A Docker Engine without containers, which responds at once.
 
 use std::{
     collections::HashMap,
     io,
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
+    sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use tokio::{
@@ -16,56 +14,40 @@ use tokio::{
     runtime::{Builder, Runtime},
 };
 
-use crate::Result;
+use crate::{Polls, Result, lock};
 
 const INFO: &str = r#"{"ID":"bench","Name":"engine","ServerVersion":"28.2.2","ApiVersion":"1.50","OperatingSystem":"Debian","NCPU":8,"MemTotal":17179869184}"#;
 
 /// The longest request.
 const REQUEST_MAX: usize = 64 << 10;
 
-/// The polls of one cluster.
-#[derive(Clone, Copy)]
-struct Polled {
-    at: Instant,
-    member: u64,
-    longest_gap: Duration,
-}
-
-#[derive(Default)]
 struct State {
     /// The epoch that created each cluster's network.
     networks: HashMap<String, String>,
-    polled: HashMap<String, Polled>,
-    polls: u64,
-    moves: u64,
+    polls: Arc<Polls>,
 }
 
-/// The polls since [`Engine::begin_window`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Window {
-    pub polls: u64,
-    /// The clusters that never waited longer than the limit for a poll.
-    pub on_time: usize,
-    /// The polls that came from another member than the one before.
-    pub moves: u64,
-}
-
-pub(super) struct Engine {
+/// The running engine. It ends when it is dropped.
+#[derive(Debug)]
+pub struct Engine {
+    /// Its TCP address.
     pub address: SocketAddr,
-    state: Arc<Mutex<State>>,
+    /// The polls of all clusters.
+    pub polls: Arc<Polls>,
     _runtime: Runtime,
 }
 
 impl Engine {
-    pub(super) fn start() -> Result<Self> {
+    /// Listens on a free port of 127.0.0.1.
+    pub fn start() -> Result<Self> {
         let runtime = Builder::new_multi_thread().worker_threads(1).thread_name("engine").enable_all().build()?;
         let listener = runtime.block_on(async {
             let socket = TcpSocket::new_v4()?;
             socket.bind(([127, 0, 0, 1], 0).into())?;
             socket.listen(4096)
         })?;
-        let (address, state) = (listener.local_addr()?, Arc::<Mutex<State>>::default());
-        let shared = Arc::clone(&state);
+        let (address, polls) = (listener.local_addr()?, Arc::<Polls>::default());
+        let shared = Arc::new(Mutex::new(State { networks: HashMap::new(), polls: Arc::clone(&polls) }));
         runtime.spawn(async move {
             loop {
                 match listener.accept().await {
@@ -75,51 +57,11 @@ impl Engine {
                 }
             }
         });
-        Ok(Self { address, state, _runtime: runtime })
+        Ok(Self { address, polls, _runtime: runtime })
     }
-
-    /// Returns the number of clusters that have been polled at least once.
-    pub(super) fn polled(&self) -> usize {
-        lock(&self.state).polled.len()
-    }
-
-    /// Returns the number of clusters whose last poll came from this member.
-    pub(super) fn polled_by(&self, member: u64) -> usize {
-        lock(&self.state).polled.values().filter(|polled| polled.member == member).count()
-    }
-
-    pub(super) fn begin_window(&self) {
-        let mut state = lock(&self.state);
-        (state.polls, state.moves) = (0, 0);
-        state.polled.values_mut().for_each(|polled| polled.longest_gap = Duration::ZERO);
-    }
-
-    pub(super) fn window(&self, limit: Duration) -> Window {
-        lock(&self.state).window(Instant::now(), limit)
-    }
-}
-
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl State {
-    fn poll(&mut self, cluster: &str, member: u64, now: Instant) {
-        self.polls += 1;
-        match self.polled.get_mut(cluster) {
-            Some(last) => {
-                self.moves += u64::from(last.member != member);
-                *last = Polled { at: now, member, longest_gap: last.longest_gap.max(now - last.at) };
-            }
-            None => drop(self.polled.insert(cluster.to_owned(), Polled { at: now, member, longest_gap: Duration::ZERO })),
-        }
-    }
-
-    fn window(&self, now: Instant, limit: Duration) -> Window {
-        let on_time = self.polled.values().filter(|polled| polled.longest_gap.max(now - polled.at) <= limit).count();
-        Window { polls: self.polls, on_time, moves: self.moves }
-    }
-
     /// Returns the status and the body, or `None` for the event stream.
     fn respond(&mut self, request: &httparse::Request<'_, '_>) -> Option<(u16, String)> {
         let cluster = header(request, "jeroboam-cluster");
@@ -128,13 +70,13 @@ impl State {
             "/events" => return None,
             "/info" | "/version" => (200, INFO.to_owned()),
             "/containers/json" => {
-                if header(request, "jeroboam-operation").is_empty() && self.networks.contains_key(cluster) {
-                    self.poll(cluster, header(request, "jeroboam-member").parse().unwrap_or(0), Instant::now());
+                if self.networks.contains_key(cluster) {
+                    self.polls.record(|name| header(request, name));
                 }
                 (200, "[]".to_owned())
             }
             "/networks" => {
-                let network = |epoch| format!(r#"{{"Id":"{cluster}","Labels":{{"{}":"{epoch}"}}}}"#, drivers::mark::EPOCH);
+                let network = |epoch| format!(r#"{{"Id":"{cluster}","Labels":{{"jeroboam.epoch":"{epoch}"}}}}"#);
                 (200, format!("[{}]", self.networks.get(cluster).map(network).unwrap_or_default()))
             }
             "/networks/create" => {
@@ -172,19 +114,4 @@ async fn serve(mut stream: TcpStream, state: Arc<Mutex<State>>) -> io::Result<()
         buffer.clear();
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_cluster_is_late_after_a_long_gap_and_while_it_waits() {
-        let (mut state, start) = (State::default(), Instant::now());
-        let at = |seconds| start + Duration::from_secs(seconds);
-        for (cluster, member, second) in [("punctual", 1, 0), ("gap", 1, 0), ("forgotten", 1, 0), ("punctual", 1, 2), ("gap", 2, 3)] {
-            state.poll(cluster, member, at(second));
-        }
-        assert_eq!(state.window(at(4), Duration::from_secs(2)), Window { polls: 5, on_time: 1, moves: 1 });
-    }
 }

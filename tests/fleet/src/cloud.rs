@@ -1,0 +1,139 @@
+//! An OpenStack cloud for any number of projects, whose servers boot.
+//!
+//! The kit's fake cloud searches all its resources for each list, so each project gets one of its own. A token starts with its project.
+
+use std::{
+    collections::HashMap,
+    net::Ipv4Addr,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use http::{Method, Response, request::Parts};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use serde_json::{Value, json};
+use testkit::backend::{
+    cloud::{self, CloudRequest, Pace},
+    listener::{self, Body, Listener, Lost},
+};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::{Polls, Result, boot::Booter, kubernetes::Apis, lock};
+
+/// The driver's user. It is a member of every project, and has the kit's password.
+pub const USER: &str = "driver";
+/// That user's own project.
+pub const OWN_PROJECT: &str = "own";
+
+const TOKEN_HEADER: &str = "x-auth-token";
+/// A project's floating IPs are the next 256 addresses from here on.
+const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);
+
+/// The running cloud, with its clusters' APIs. They end when it is dropped.
+#[derive(Debug)]
+pub struct Cloud {
+    /// The polls of all clusters.
+    pub polls: Arc<Polls>,
+    state: Arc<State>,
+    listener: Listener,
+    _runtime: Runtime,
+}
+
+#[derive(Debug)]
+struct State {
+    projects: Mutex<HashMap<String, cloud::Cloud>>,
+    calls: AtomicU64,
+    began: Instant,
+    booter: Arc<Booter>,
+}
+
+impl Cloud {
+    /// Starts the cloud. Its servers join at the `host:port` of these members, and its masters serve `api_port`. Each node reports its
+    /// unchanged status once per `heartbeat`.
+    pub fn start(members: Vec<String>, api_port: u16, heartbeat: Duration) -> Result<Self> {
+        // Each cluster takes a listener and a connection.
+        let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
+        setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?;
+        let runtime = Builder::new_multi_thread().thread_name("cloud").enable_all().build()?;
+        let polls = Arc::<Polls>::default();
+        let booter = Arc::new(Booter::new(members, Apis::new(Arc::clone(&polls), api_port, heartbeat))?);
+        let state = Arc::new(State { projects: Mutex::default(), calls: AtomicU64::new(0), began: Instant::now(), booter });
+        let served = Arc::clone(&state);
+        let serve = move |head, body: Bytes| std::future::ready(served.respond(head, &body).ok_or(Lost));
+        let listener = runtime.block_on(async { Listener::start((Ipv4Addr::LOCALHOST, 0).into(), serve) })?;
+        Ok(Self { polls, state, listener, _runtime: runtime })
+    }
+
+    /// Returns Keystone's URL.
+    pub fn auth_url(&self) -> String {
+        format!("{}/identity/v3", self.listener.url())
+    }
+
+    /// Returns the number of requests to all its services so far.
+    pub fn calls(&self) -> u64 {
+        self.state.calls.load(Ordering::Relaxed)
+    }
+
+    /// Makes a cluster's last worker ready or not.
+    pub fn set_ready(&self, cluster: &str, is_ready: bool) -> Result<()> {
+        self.state.booter.apis.change(cluster, |kubernetes| {
+            let nodes = kubernetes.list("/api/v1/nodes");
+            let last = nodes.last().and_then(|node| node["metadata"]["name"].as_str());
+            last.into_iter().for_each(|name| kubernetes.set_ready(name, if is_ready { "True" } else { "False" }));
+        })
+    }
+}
+
+impl State {
+    fn respond(self: &Arc<Self>, mut head: Parts, body: &[u8]) -> Option<Response<Body>> {
+        self.calls.fetch_add(1, Ordering::Relaxed);
+        let project = match head.headers.remove(TOKEN_HEADER) {
+            Some(token) => {
+                let (project, token) = token.to_str().ok()?.split_once('/')?;
+                head.headers.insert(TOKEN_HEADER, token.parse().ok()?);
+                project.to_owned()
+            }
+            None => {
+                let scope = &serde_json::from_slice::<Value>(body).ok()?["auth"]["scope"]["project"];
+                scope["id"].as_str().or(scope["name"].as_str())?.to_owned()
+            }
+        };
+        let mut response = {
+            let (request, mut projects) = (CloudRequest::read(&head, body)?, lock(&self.projects));
+            let number = u32::try_from(projects.len()).ok()?;
+            let cloud = projects.entry(project.clone()).or_insert_with(|| new_project(&project, number));
+            cloud.pass(Pace { now: u64::try_from(self.began.elapsed().as_nanos()).ok()?, ..Pace::default() });
+            cloud.execute(&request, "").0
+        };
+        response.token = response.token.map(|token| format!("{project}/{token}"));
+        if head.method == Method::POST && head.uri.path().ends_with("/servers") && response.status == 202 {
+            let (state, server) = (Arc::clone(self), serde_json::from_slice::<Value>(body).ok()?);
+            tokio::spawn(async move {
+                if let Err(error) = state.booter.boot(&server["server"], |cluster| state.floating_ip(&project, cluster)).await {
+                    eprintln!("bench: the server {} failed to boot: {error}", server["server"]["name"]);
+                }
+            });
+        }
+        Some(listener::response(response))
+    }
+
+    /// Returns the address of a cluster's API.
+    fn floating_ip(&self, project: &str, cluster: &str) -> Option<Ipv4Addr> {
+        let projects = lock(&self.projects);
+        let is_own = |address: &&Value| address["description"].as_str().is_some_and(|mark| mark.contains(cluster));
+        projects.get(project)?.resources.list("floatingips").iter().find(is_own)?["floating_ip_address"].as_str()?.parse().ok()
+    }
+}
+
+fn new_project(name: &str, number: u32) -> cloud::Cloud {
+    let mut cloud = cloud::Cloud::with_all_services();
+    cloud.resources.all("projects").push(json!({"id": name, "name": name, "domain_id": "default"}));
+    cloud.add_user(USER, name, &["member"]);
+    cloud.add_test_resources();
+    cloud.next_floating_ip = (FIRST_ADDRESS.to_bits() + (number << 8)).into();
+    cloud
+}

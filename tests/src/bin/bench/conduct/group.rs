@@ -1,0 +1,163 @@
+//! A Raft group with its clusters and their backend.
+
+use std::{ops::Range, path::Path, time::Duration};
+
+use fleet::{Cloud, Engine, Polls, Window};
+use futures::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::runtime::Runtime;
+
+use super::{
+    changes::{self, WORKERS},
+    tenants::{self, Cluster, Tenants},
+    wait_until,
+};
+use crate::{Peer as _, Result, arguments::Backend, jeroboam, usage};
+
+/// The clusters that are being requested at one time. Those of Kubernetes count until they are complete.
+const CREATORS: usize = 64;
+/// The time limit for the clusters of one [`Group::grow`] to be polled once.
+const GROW_TIMEOUT: Duration = Duration::from_secs(1800);
+/// A poll is due between one and 1.2 intervals after the last, and late after this much more.
+const TOLERANCE: Duration = Duration::from_millis(500);
+/// A kubelet reports an unchanged status every five minutes, which is this many of the default poll interval.
+const HEARTBEAT_INTERVALS: u32 = 5;
+
+pub(super) struct Group {
+    pub members: jeroboam::Cluster,
+    pub clusters: Vec<Cluster>,
+    backend: Running,
+    interval: Duration,
+    /// The body of a request for a cluster.
+    request: Value,
+    /// The number of changes so far.
+    changed: usize,
+    tenants: Tenants,
+    _directory: TempDir,
+}
+
+enum Running {
+    Docker(Engine),
+    Kubernetes(Cloud),
+}
+
+/// The polls of some intervals, and their cost.
+pub(super) struct Observed {
+    pub window: Window,
+    pub seconds: f64,
+    /// Each member's CPU time, in cores.
+    pub cores: Vec<f64>,
+    /// How long each failed node took to show in its cluster's health.
+    pub delays: Vec<Duration>,
+}
+
+/// Whether Kubernetes clusters change while they are observed. Those on Docker never do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Activity {
+    Idle,
+    Changing,
+}
+
+impl Group {
+    /// Starts a member in each of these slots, which select the ports.
+    pub(super) fn start(runtime: &Runtime, given: Option<&Path>, backend: Backend, slots: Range<u16>, interval: Duration) -> Result<Self> {
+        let (directory, ports) = (tempfile::tempdir()?, Vec::from_iter(slots.map(|slot| 24511 + 10 * slot)));
+        let endpoints = Vec::from_iter(ports.iter().map(|port| format!("127.0.0.1:{port}")));
+        let (backend, mut set, mut template, mut request) = match backend {
+            Backend::Docker => {
+                let engine = Engine::start()?;
+                let set = vec![format!("drivers.docker.endpoint=tcp://{}", engine.address)];
+                (Running::Docker(engine), set, json!({"coe": "swarm", "driver": "local", "tls_disabled": true}), json!({}))
+            }
+            Backend::Kubernetes => {
+                let port = ports.first().ok_or("a group needs a member")? + 2;
+                let cloud = Cloud::start(endpoints.clone(), port, interval * HEARTBEAT_INTERVALS)?;
+                let set = cloud_settings(&cloud, directory.path())?;
+                let template = json!({"coe": "kubernetes", "driver": "openstack", "apiserver_port": port, "master_lb_enabled": true,
+                    "floating_ip_enabled": false, "labels": {"master_lb_floating_ip_enabled": "true"}});
+                (Running::Kubernetes(cloud), set, template, json!({"node_count": WORKERS}))
+            }
+        };
+        set.extend(["poll_min", "poll_max"].map(|key| format!("conductor.{key}={}ms", interval.as_millis())));
+        set.extend(["conductor.health_timeout=10m", "api.default_quota=1000000"].map(str::to_owned));
+        let settings = jeroboam::Settings { ports, set, tenants: tenants::PROJECTS, ..jeroboam::Settings::default() };
+        let (members, tenants) = (jeroboam::Cluster::start(given, directory.path(), settings)?, Tenants::new(endpoints)?);
+        members.wait_for_voters()?;
+        (template["name"], template["image_id"], template["public"]) = ("bench".into(), "atomic".into(), true.into());
+        request["cluster_template_id"] = runtime.block_on(tenants.create_template(&template))?;
+        Ok(Self { members, clusters: Vec::new(), backend, interval, request, changed: 0, tenants, _directory: directory })
+    }
+
+    pub(super) fn polls(&self) -> &Polls {
+        match &self.backend {
+            Running::Docker(engine) => &engine.polls,
+            Running::Kubernetes(cloud) => &cloud.polls,
+        }
+    }
+
+    pub(super) const fn cloud(&self) -> Option<&Cloud> {
+        if let Running::Kubernetes(cloud) = &self.backend { Some(cloud) } else { None }
+    }
+
+    /// Creates clusters up to this number, and waits until each is complete and has been polled.
+    pub(super) fn grow(&mut self, runtime: &Runtime, clusters: usize) -> Result<()> {
+        let create = async |number: usize| -> Result<Cluster> {
+            let cluster = self.tenants.create(number, self.request.clone()).await?;
+            if self.cloud().is_some() {
+                self.tenants.wait_for(&cluster, "status", "CREATE_COMPLETE").await?;
+            }
+            Ok(cluster)
+        };
+        let created = stream::iter(self.clusters.len()..clusters).map(create).buffer_unordered(CREATORS).try_collect::<Vec<_>>();
+        let created = runtime.block_on(created)?;
+        self.clusters.extend(created);
+        wait_until("every cluster is polled", GROW_TIMEOUT, || self.polls().polled() >= clusters)
+    }
+
+    /// Returns the longest time between two polls of a cluster that counts as on time.
+    pub(super) fn gap_limit(&self) -> Duration {
+        self.interval.mul_f64(1.2) + TOLERANCE
+    }
+
+    /// Watches the polls of all groups at once, for this many of their longest gaps.
+    pub(super) fn observe(runtime: &Runtime, groups: &mut [Self], gaps: u32, activity: Activity) -> Result<Vec<Observed>> {
+        let length = groups.iter().map(Self::gap_limit).max().unwrap_or_default() * gaps;
+        runtime.block_on(try_join_all(groups.iter_mut().map(|group| group.observe_for(length, activity))))
+    }
+
+    async fn observe_for(&mut self, length: Duration, activity: Activity) -> Result<Observed> {
+        let (mut changed, seconds, pids) = (self.changed, length.as_secs_f64(), self.members.pids());
+        let measure = async {
+            self.polls().begin_window();
+            let before = usage::cpu_seconds(&pids)?;
+            tokio::time::sleep(length).await;
+            let cores = usage::cpu_seconds(&pids)?.into_iter().zip(before).map(|(after, before)| (after - before) / seconds);
+            Result::Ok((self.polls().window(self.gap_limit()), cores.collect()))
+        };
+        let change = async {
+            let Some(cloud) = self.cloud().filter(|_| activity == Activity::Changing) else { return Ok(Vec::new()) };
+            changes::run((&self.tenants, cloud), (&self.clusters, &mut changed), length, self.interval).await
+        };
+        let ((window, cores), delays) = tokio::try_join!(measure, change)?;
+        self.changed = changed;
+        Ok(Observed { window, seconds, cores, delays })
+    }
+}
+
+fn cloud_settings(cloud: &Cloud, directory: &Path) -> Result<Vec<String>> {
+    let password = directory.join("password");
+    std::fs::write(&password, testkit::backend::cloud::PASSWORD)?;
+    let keys = [
+        ("auth_url", cloud.auth_url()),
+        ("user", fleet::USER.to_owned()),
+        ("password_file", password.display().to_string()),
+        ("project", fleet::OWN_PROJECT.to_owned()),
+        // The cloud's servers ignore this address, and call the members without TLS.
+        ("api_url", "https://127.0.0.1:1".to_owned()),
+        ("api_cidr", "127.0.0.0/8".to_owned()),
+        // The default protects a real cloud, and would make creating the clusters take hours.
+        ("requests_per_second", "10000".to_owned()),
+    ];
+    Ok(keys.iter().map(|(key, value)| format!("drivers.openstack.{key}={value}")).chain(["drivers.docker.endpoint=".to_owned()]).collect())
+}
