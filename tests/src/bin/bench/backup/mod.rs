@@ -52,7 +52,8 @@ pub(crate) fn run(given: Option<&Path>, objects: u64, members: usize) -> Result<
     runtime.block_on(seed::write(&seed, objects))?;
 
     eprintln!("bench: starting {members} members on them …");
-    let mut settings = Settings { backup: Some(seed.clone()), ..Settings::default() };
+    // No real backup can be restored as member 1, which would take its membership record for evidence of a rollback.
+    let mut settings = Settings { backup: Some(seed.clone()), first: 2, ..Settings::default() };
     settings.ports.truncate(members);
     // While these are off, only root may have the peak of its memory counted afresh.
     settings.set.push("runtime.core_dumps=true".to_owned());
