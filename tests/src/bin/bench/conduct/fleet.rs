@@ -25,6 +25,12 @@ const INTERVAL: Duration = Duration::from_secs(60);
 /// Prints the table and returns the goals.
 pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     let (runtime, clusters) = (crate::runtime()?, plan.clusters());
+    // With fewer, the two members that survive the leader would not watch all their clusters.
+    let files = 14_000 + 3 * clusters as u64;
+    if plan.backend == Backend::Kubernetes && fleet::raise_file_limit()? < files {
+        println!("SKIPPED: {clusters} Kubernetes clusters need a hard limit of {files} open files (ulimit -Hn)\n");
+        return Ok(Vec::new());
+    }
     let mut group = Group::start(&runtime, given, plan.backend, 0..plan.members, INTERVAL)?;
     let (pids, began) = (group.members.pids(), Instant::now());
     println!("| {clusters} clusters of {:?} on {} members | Result |\n|---|---|", plan.backend, plan.members);
@@ -33,7 +39,7 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     let per_create = usage::cpu_seconds(&pids)?.into_iter().map(|seconds| seconds * 1e3 / clusters as f64);
     print_members(&group, "CPU ms per cluster until then", per_create)?;
 
-    let calls = |group: &Group| group.cloud().map_or(0, ::fleet::Cloud::calls);
+    let calls = |group: &Group| group.cloud().map_or(0, fleet::Cloud::calls);
     let (calls, idle) = stall::repeat(|| {
         let (before, idle) = (calls(&group), observe(&runtime, &mut group, Activity::Idle)?);
         Ok((calls(&group) - before, idle))
