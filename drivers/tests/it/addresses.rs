@@ -146,6 +146,8 @@ async fn the_operators_credentials_are_sent_only_for_their_own_driver() {
     for (driver, coe) in [("attach", "kubernetes"), ("heat", "kubernetes"), ("marathon", "mesos"), ("heat", "mesos")] {
         let desired = desired(driver, coe);
         registry.connect(&desired, &at(&address)).unwrap().workloads(desired.id).await.unwrap_err();
-        assert_eq!(std::mem::take(&mut *authorized.lock().unwrap()), [driver != "heat"], "{driver} {coe}");
+        // Kubernetes is asked for its three kinds at the same time.
+        let requests = if coe == "kubernetes" { 3 } else { 1 };
+        assert_eq!(std::mem::take(&mut *authorized.lock().unwrap()), vec![driver != "heat"; requests], "{driver} {coe}");
     }
 }
