@@ -74,6 +74,10 @@ fn campaign(arguments: &[&str]) -> Result<()> {
 }
 
 fn all() -> Result<()> {
+    // On a new machine these compile for minutes, which would starve the other lanes. `clients` reports a failure as its own result.
+    for installed in [clients::install(&[]), Kubernetes::shared()?.install(&["kubemark"]).map(drop)] {
+        installed.err().inspect(|error| say!("{error:#}"));
+    }
     let results = std::sync::Mutex::new(Vec::new());
     let lane = |campaigns: &[&'static str]| {
         campaigns.iter().try_for_each(|line| {
