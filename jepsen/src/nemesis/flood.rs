@@ -9,7 +9,6 @@ use std::{
 };
 
 use itertools::Itertools;
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpSocket, TcpStream},
@@ -58,8 +57,7 @@ impl Drop for Flood {
 impl Flood {
     /// Starts `count` requests to the REST API at `address`.
     pub fn start(address: &str, count: u32) -> Result<Self, Error> {
-        let raised = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard));
-        raised.map_err(|errno| Error::Setup(format!("failed to raise the limit of open files: {errno}")))?;
+        crate::process::raise_file_limit()?;
         let head = format!(
             "POST /v1/baymodels HTTP/1.1\r\nHost: {address}\r\nX-Auth-Token: {}\r\nContent-Type: application/json\r\n\
              Content-Length: {BODY_BYTES}\r\n\r\n",

@@ -14,7 +14,6 @@ use std::{
 
 use bytes::Bytes;
 use http::{Method, Response, request::Parts};
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use serde_json::{Value, json};
 use testkit::backend::{
     cloud::{self, CloudRequest, Pace},
@@ -55,7 +54,8 @@ impl Cloud {
     /// Starts the cloud. Its servers join at the `host:port` of these members, and its masters serve `api_port`. Each node reports its
     /// unchanged status once per `heartbeat`.
     pub fn start(members: Vec<String>, api_port: u16, heartbeat: Duration) -> Result<Self> {
-        raise_file_limit()?;
+        // Each cluster takes a listener and a connection.
+        testkit::process::raise_file_limit()?;
         let runtime = Builder::new_multi_thread().thread_name("cloud").enable_all().build()?;
         let polls = Arc::<Polls>::default();
         let booter = Arc::new(Booter::new(members, Apis::new(Arc::clone(&polls), api_port, heartbeat))?);
@@ -125,13 +125,6 @@ impl State {
         let is_own = |address: &&Value| address["description"].as_str().is_some_and(|mark| mark.contains(cluster));
         projects.get(project)?.resources.list("floatingips").iter().find(is_own)?["floating_ip_address"].as_str()?.parse().ok()
     }
-}
-
-/// Raises the soft limit of open files to the hard one, and returns it. Each cluster takes a listener and a connection.
-pub fn raise_file_limit() -> Result<u64> {
-    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
-    setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?;
-    Ok(hard)
 }
 
 fn new_project(name: &str, number: u32) -> cloud::Cloud {

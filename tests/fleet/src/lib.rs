@@ -11,7 +11,7 @@ mod polls;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub use cloud::{Cloud, OWN_PROJECT, USER, raise_file_limit};
+pub use cloud::{Cloud, OWN_PROJECT, USER};
 pub use docker::Engine;
 pub use polls::{Polls, Window};
 

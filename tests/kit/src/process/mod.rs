@@ -5,12 +5,14 @@
 
 mod balancer;
 mod disk;
+mod limit;
 mod port;
 mod program;
 mod tools;
 
 pub use balancer::Balancer;
 pub use disk::Disk;
+pub use limit::raise_file_limit;
 pub use port::free_port;
 pub use program::{Program, output, run, stdout};
 pub use tools::{find_tool, run_tool, tool};

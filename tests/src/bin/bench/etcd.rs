@@ -63,8 +63,7 @@ impl Cluster {
         (request["key"], request["range_end"]) = ("AA==".into(), "AA==".into());
         let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(60)).build()?;
         let request = http.post(format!("http://{}/v3/kv/range", self.endpoints()[0])).json(&request);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        Ok(runtime.block_on(async { request.send().await?.error_for_status()?.json().await })?)
+        Ok(crate::runtime()?.block_on(async { request.send().await?.error_for_status()?.json().await })?)
     }
 
     fn wait_until_healthy(&self) -> Result<()> {

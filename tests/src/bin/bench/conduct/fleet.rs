@@ -27,7 +27,7 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     let (runtime, clusters) = (crate::runtime()?, plan.clusters());
     // With fewer, the two members that survive the leader would not watch all their clusters.
     let files = 14_000 + 3 * clusters as u64;
-    if plan.backend == Backend::Kubernetes && fleet::raise_file_limit()? < files {
+    if plan.backend == Backend::Kubernetes && testkit::process::raise_file_limit()? < files {
         println!("SKIPPED: {clusters} Kubernetes clusters need a hard limit of {files} open files (ulimit -Hn)\n");
         return Ok(Vec::new());
     }
