@@ -38,6 +38,7 @@ mod pointer;
 mod repair;
 mod restore;
 pub mod rocks;
+mod row_cache;
 #[cfg(feature = "sim")]
 pub mod sim;
 pub mod snapshot;

@@ -21,6 +21,7 @@ use crate::format::Format;
 use crate::lock::{lock, read, write};
 use crate::mark::Mark;
 use crate::pending::{Flushed, Pending};
+use crate::row_cache::RowCache;
 use crate::transaction::Transaction;
 use crate::view::StateView;
 
@@ -40,6 +41,7 @@ pub struct State {
 /// An open engine and its cached metadata.
 pub(crate) struct Live {
     pub(crate) engine: Arc<dyn Engine>,
+    pub(crate) cache: Arc<RowCache>,
     metadata: Mutex<Metadata>,
     /// Shared with every view, and dropped after the engine. The engine's files must stay while this token lives.
     in_use: Arc<()>,
@@ -71,7 +73,7 @@ impl Live {
         let membership = engine.get(Family::Meta, MEMBERSHIP)?;
         let metadata =
             Metadata { flushed: applied.clone(), applied, membership, commits: 0, shared: None, unflushed: ChangeCounts::default() };
-        Ok(Arc::new(Self { engine, metadata: Mutex::new(metadata), in_use: Arc::new(()) }))
+        Ok(Arc::new(Self { engine, cache: Arc::new(RowCache::new()), metadata: Mutex::new(metadata), in_use: Arc::new(()) }))
     }
 
     pub(crate) fn applied(&self) -> Option<Mark> {
@@ -80,6 +82,10 @@ impl Live {
 
     pub(crate) fn membership(&self) -> Option<Bytes> {
         lock(&self.metadata).membership.clone()
+    }
+
+    pub(crate) fn commits(&self) -> u64 {
+        lock(&self.metadata).commits
     }
 
     fn publish_flushed(&self, mark: Option<Mark>) {
@@ -126,7 +132,7 @@ impl State {
         };
         let engine = live.engine.view()?;
         let applied = decode_applied(engine.get(Family::Meta, APPLIED)?)?;
-        let view = Arc::new(StateView::new(engine, applied, live.in_use.clone()));
+        let view = Arc::new(StateView::new(engine, live.cache.clone(), commits, applied, live.in_use.clone()));
         let mut metadata = lock(&live.metadata);
         if metadata.commits == commits {
             metadata.shared = Some(view.clone());
@@ -154,6 +160,7 @@ impl State {
         }
         let mut batch = transaction.into_batch();
         let (all, deletions) = (batch.len(), batch.changes().filter(|change| matches!(change, Change::Delete { .. })).count());
+        live.cache.update(&batch, live.commits() + 1);
         batch.put(Family::Meta, APPLIED, &applied.encode());
         if let Some(membership) = &membership {
             batch.put(Family::Meta, MEMBERSHIP, membership);

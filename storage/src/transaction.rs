@@ -15,13 +15,15 @@ use crate::state::Live;
 /// An unfinished change of the state. Ends in [`crate::State::commit`].
 pub struct Transaction {
     live: Arc<Live>,
+    /// The commits before this transaction.
+    commits: u64,
     changes: Overlay,
     bytes: usize,
 }
 
 impl Transaction {
     pub(crate) fn new(live: Arc<Live>) -> Self {
-        Self { live, changes: Overlay::default(), bytes: 0 }
+        Self { commits: live.commits(), live, changes: Overlay::default(), bytes: 0 }
     }
 
     /// Returns the bytes of keys and values written so far, so that the caller can bound the batch.
@@ -50,7 +52,10 @@ impl View for Transaction {
         match self.changes.lookup(key) {
             Lookup::Value(value) => Ok(Some(value)),
             Lookup::Deleted => Ok(None),
-            Lookup::Unchanged => Ok(self.live.engine.get(Family::Rows, key)?),
+            Lookup::Unchanged => match self.live.cache.get(key, self.commits) {
+                None => Ok(self.live.engine.get(Family::Rows, key)?),
+                cached => Ok(cached),
+            },
         }
     }
 

@@ -9,18 +9,22 @@ use crate::digest::RowDigest;
 use crate::engine::{EngineView, Family, Range, Visitor};
 use crate::error::Error;
 use crate::mark::Mark;
+use crate::row_cache::RowCache;
 
 /// An immutable view of the state's rows and their applied mark.
 pub struct StateView {
     engine: Arc<dyn EngineView>,
+    cache: Arc<RowCache>,
+    /// The view includes at least this many commits.
+    commits: u64,
     applied: Option<Mark>,
     /// Dropped after `engine`, which signals that the files are no longer read.
     _in_use: Arc<()>,
 }
 
 impl StateView {
-    pub(crate) fn new(engine: Arc<dyn EngineView>, applied: Option<Mark>, in_use: Arc<()>) -> Self {
-        Self { engine, applied, _in_use: in_use }
+    pub(crate) fn new(engine: Arc<dyn EngineView>, cache: Arc<RowCache>, commits: u64, applied: Option<Mark>, in_use: Arc<()>) -> Self {
+        Self { engine, cache, commits, applied, _in_use: in_use }
     }
 
     /// The log position of these rows; `None` before the first entry.
@@ -53,7 +57,10 @@ impl StateView {
 
 impl View for StateView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        Ok(self.engine.get(Family::Rows, key)?)
+        match self.cache.get(key, self.commits) {
+            None => Ok(self.engine.get(Family::Rows, key)?),
+            cached => Ok(cached),
+        }
     }
 
     fn scan(&self, range: KeyRange, visit: &mut dyn FnMut(&[u8], &[u8]) -> Visit) -> Result<(), Fault> {
@@ -61,7 +68,10 @@ impl View for StateView {
     }
 
     fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Bytes>>, Fault> {
-        Ok(self.engine.get_many(Family::Rows, keys)?)
+        match keys.iter().map(|key| self.cache.get(key, self.commits).map(Some)).collect() {
+            Some(all) => Ok(all),
+            None => Ok(self.engine.get_many(Family::Rows, keys)?),
+        }
     }
 
     fn scan_each(&self, prefixes: &[Vec<u8>], visit: &mut VisitEach<'_>) -> Result<(), Fault> {
