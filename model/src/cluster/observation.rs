@@ -119,6 +119,10 @@ fn observe_groups(context: &mut Context<'_>, cluster: &Cluster, seen: &Observati
 
 /// Assigns addresses to the default groups by role, except those of nodes that belong to another group.
 fn set_group_addresses(context: &mut Context<'_>, cluster: &Cluster, observed: &Observed, seen: &Observation) -> Result<(), Fault> {
+    // The groups have no addresses before the first observation, so there is nothing to remove.
+    if cluster.observed.is_none() && observed.master_addresses.is_empty() && observed.node_addresses.is_empty() {
+        return Ok(());
+    }
     let nodes = if seen.nodes_seen { Cow::from(&seen.nodes) } else { node::query::of_cluster(context.tables, cluster.id)?.into() };
     for previous in nodegroup::query::of_cluster(context.tables, cluster.id)?.into_iter().filter(|group| group.is_default) {
         let addresses = if previous.role == ROLE_MASTER { &observed.master_addresses } else { &observed.node_addresses };
