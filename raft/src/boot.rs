@@ -31,7 +31,7 @@ use crate::{
     },
     tasks::{Tasks, supervised},
     transport::{Network, PeerServer, Peers, PeersParts, accept},
-    write::{clock, dispatcher},
+    write::{batcher, clock, dispatcher},
 };
 
 /// Time limit for the member's tasks to end at shutdown.
@@ -300,6 +300,7 @@ fn spawn_tasks(core: &Arc<MemberCore>, accept: impl Future<Output = ()> + Send +
     tasks.spawn(supervised("election", election::run(core.clone()), on_panic()));
     tasks.spawn(supervised("heartbeat", heartbeat::run(core.clone()), on_panic()));
     tasks.spawn(supervised("dispatcher", dispatcher::run(core.clone()), on_panic()));
+    tasks.spawn(supervised("batcher", batcher::run(core.clone()), on_panic()));
     tasks.spawn(supervised("compaction", compaction::run(core.clone()), on_panic()));
     tasks.spawn(supervised("divergence", divergence::run(core.clone()), on_panic()));
     tasks.spawn_on(&shared.platform.rest, supervised("reader", reader::run(core.clone()), on_panic()));

@@ -19,6 +19,10 @@ pub struct Settings {
     pub max_command_bytes: usize,
     /// Maximum unapplied proposals on the leader, across all members; more are rejected and retried. Default 65,536.
     pub max_proposals: usize,
+    /// The leader appends this many waiting proposals without further delay. Default 64.
+    pub batch_entries: usize,
+    /// Maximum time that the leader holds a proposal to append it together with others. Default 20 ms.
+    pub batch_delay: Duration,
     /// Maximum time that a request waits for a leader to be known. Default 3 s.
     pub leader_wait: Duration,
     /// Entries kept in the log behind the applied one, for followers that lag. Default 50,000.
@@ -68,6 +72,8 @@ impl Default for Settings {
             max_pending_bytes: 64 << 20,
             max_command_bytes: 1 << 20,
             max_proposals: 65_536,
+            batch_entries: 64,
+            batch_delay: Duration::from_millis(20),
             leader_wait: Duration::from_secs(3),
             keep_entries: 50_000,
             purge_step: 20_000,

@@ -171,6 +171,10 @@ impl Reader<'_> {
         if election_max <= election_min {
             return Err(self.invalid("raft.election_max", "must be longer than raft.election_min"));
         }
+        let batch_delay = self.duration("raft.batch_delay")?;
+        if batch_delay > Duration::from_secs(1) {
+            return Err(self.invalid("raft.batch_delay", "must be at most 1s"));
+        }
         let keep_entries: u64 = self.number("raft.keep_entries", 100, 1_000_000_000)?;
         let purge_step: u64 = self.number("raft.purge_step", 1, 1_000_000)?;
         Ok(raft::Settings {
@@ -183,6 +187,8 @@ impl Reader<'_> {
             lag_threshold: self.number("raft.lag_threshold", 10, 1_000_000_000)?,
             snapshot_bytes_per_second: self.number("raft.snapshot_bytes_per_second", 65_536, i64::MAX)?,
             max_pending_writes: self.number("raft.max_pending_writes", 1, 8_192)?,
+            batch_entries: self.number("raft.batch_entries", 1, 1_024)?,
+            batch_delay,
             leader_wait: self.duration("raft.leader_wait")?,
             transfer_timeout: self.duration("stop.transfer")?,
             bootstrap_wait: self.duration("cluster.bootstrap_wait")?,

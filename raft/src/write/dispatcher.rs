@@ -105,7 +105,7 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
     };
     dispatcher.relink();
     loop {
-        if let Err(error) = dispatcher.send().await {
+        if let Err(error) = dispatcher.send() {
             // Raft has stopped; the task that watches it stops the member.
             tracing::debug!(%error, "the dispatcher has stopped");
             return;
@@ -151,7 +151,7 @@ impl Dispatcher {
     }
 
     /// Sends unsent writes, unless backing off or unlinked.
-    async fn send(&mut self) -> Result<(), Error> {
+    fn send(&mut self) -> Result<(), Error> {
         if self.own.rejected.swap(false, Ordering::AcqRel) {
             self.back_off();
         }
@@ -166,7 +166,7 @@ impl Dispatcher {
                 }
                 Ok(())
             }
-            Link::Own => self.send_to_own().await,
+            Link::Own => self.send_to_own(),
             Link::Stream { .. } => {
                 self.send_over_stream();
                 Ok(())
@@ -174,12 +174,12 @@ impl Dispatcher {
         }
     }
 
-    async fn send_to_own(&mut self) -> Result<(), Error> {
+    fn send_to_own(&self) -> Result<(), Error> {
         let identity = self.shared().identity;
         let author = Author { member: identity.member.0, incarnation: self.shared().incarnation() };
         let proposer: Arc<dyn Proposer> = self.own.clone();
         let commands = self.shared().write.pending.take_unsent(BATCH, BATCH_BYTES);
-        proposer::propose(&self.core, author, commands, &proposer).await
+        proposer::propose(&self.core, author, commands, &proposer)
     }
 
     fn send_over_stream(&mut self) {

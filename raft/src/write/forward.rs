@@ -103,7 +103,7 @@ async fn receive(core: &Arc<MemberCore>, from: MemberId, mut messages: Streaming
             .map(|command| Outgoing { sequence: command.sequence, payload: Bytes::copy_from_slice(&command.payload) })
             .collect();
         let author = Author { member: from.0, incarnation };
-        proposer::propose(core, author, commands, &proposer).await.map_err(|error| Status::unavailable(error.to_string()))?;
+        proposer::propose(core, author, commands, &proposer).map_err(|error| Status::unavailable(error.to_string()))?;
     }
     Ok(())
 }

@@ -1,8 +1,9 @@
 //! The write path, from [`Handle::write`](crate::Handle::write) to the leader's log.
 //!
-//! A write enters [`pending`]. The [`dispatcher`] sends it to the local [`proposer`], or to the leader's through [`forward`]. The state
-//! machine completes it when this member applies its entry.
+//! A write enters [`pending`]. The [`dispatcher`] sends it to the local [`proposer`], or to the leader's through [`forward`]. The
+//! [`batcher`] appends it to the log. The state machine completes it when this member applies its entry.
 
+pub(crate) mod batcher;
 pub(crate) mod clock;
 pub(crate) mod dispatcher;
 pub(crate) mod forward;

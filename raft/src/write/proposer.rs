@@ -1,17 +1,18 @@
-//! The leader's side of writes: stamps commands with log time and proposes them to Raft.
+//! The leader's side of writes: admits proposals, and queues them for the [`batcher`](super::batcher).
 //!
-//! The number of proposals in flight is bounded across all members. The excess is rejected, and the originating member retries it. Two
-//! proposals may reach the log out of timestamp order; apply never lets log time go back.
+//! The number of proposals in flight is bounded across all members. The excess is rejected, and the originating member retries it.
 
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering},
 };
 
+use bytes::Bytes;
+
 use crate::{
     Error,
     member_core::MemberCore,
-    types::{Command, Origin, ProposalResponder, Proposer, Rejection},
+    types::{Origin, Proposer, Rejection},
     write::pending::Outgoing,
 };
 
@@ -22,25 +23,30 @@ pub(crate) struct Author {
     pub(crate) incarnation: u64,
 }
 
+/// An admitted command.
+pub(super) struct Proposal {
+    pub(super) origin: Origin,
+    pub(super) payload: Bytes,
+    pub(super) proposer: Arc<dyn Proposer>,
+    _permit: Permit,
+}
+
 /// Proposes commands in order. Rejections are reported to `proposer`; the state machine completes applied commands.
 ///
 /// # Errors
 /// [`Error::Fatal`] if Raft has stopped.
-pub(crate) async fn propose(core: &MemberCore, author: Author, commands: Vec<Outgoing>, proposer: &Arc<dyn Proposer>) -> Result<(), Error> {
+pub(crate) fn propose(core: &MemberCore, author: Author, commands: Vec<Outgoing>, proposer: &Arc<dyn Proposer>) -> Result<(), Error> {
     let shared = &core.shared;
     for Outgoing { sequence, payload } in commands {
         let Some(permit) = Permit::take(&shared.write.proposals, shared.settings.max_proposals) else {
             proposer.completed(sequence, Some(Rejection::Overloaded));
             continue;
         };
-        let counted: Arc<dyn Proposer> = Arc::new(Counted { proposer: proposer.clone(), _permit: permit });
-        let Author { member, incarnation } = author;
-        let command = Command { at_ms: shared.write.clock.now_ms(), origin: Origin { member, incarnation, sequence }, payload };
+        let origin = Origin { member: author.member, incarnation: author.incarnation, sequence };
+        let proposal = Proposal { origin, payload, proposer: proposer.clone(), _permit: permit };
         model::fault_point!("raft::proposal::before");
-        core.raft
-            .client_write_ff(command, Some(ProposalResponder::new(counted, sequence)))
-            .await
-            .map_err(|fatal| Error::Fatal(fatal.to_string()))?;
+        // The queue has room for every permit.
+        shared.write.queue.sender.try_send(proposal).map_err(|_| core.stopped_error())?;
     }
     Ok(())
 }
@@ -61,16 +67,5 @@ impl Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
-struct Counted {
-    proposer: Arc<dyn Proposer>,
-    _permit: Permit,
-}
-
-impl Proposer for Counted {
-    fn completed(&self, sequence: u64, rejection: Option<Rejection>) {
-        self.proposer.completed(sequence, rejection);
     }
 }

@@ -9,6 +9,7 @@ use crate::{
     Settings,
     transport::wire::ClockReading,
     write::{
+        batcher::Queue,
         clock::LogClock,
         notifier::CoalescingNotifier,
         pending::{Bounds, Pending},
@@ -44,6 +45,7 @@ pub(crate) struct WriteState {
     pub(crate) notifier: CoalescingNotifier,
     /// The number of proposals that this member, as the leader, has in flight.
     pub(crate) proposals: Arc<AtomicUsize>,
+    pub(crate) queue: Queue,
 }
 
 impl WriteState {
@@ -60,6 +62,7 @@ impl WriteState {
             pending: Pending::new(bounds),
             notifier: CoalescingNotifier::default(),
             proposals: Arc::default(),
+            queue: Queue::new(settings),
         }
     }
 }

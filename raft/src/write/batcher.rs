@@ -1,0 +1,190 @@
+//! The leader's task that appends concurrent proposals together.
+//!
+//! A replication round costs every member an fsync and four messages, however few entries it carries. So proposals wait while a round is
+//! in flight. After the round they also wait for its writers to return, for as long as the round took; otherwise the writers would split
+//! into groups that take turns. A lone writer never waits. Neither does a full batch, so rounds overlap under a high load.
+//!
+//! This changes only the time at which proposals reach Raft, never their order.
+
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use futures::future::OptionFuture;
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::{Instant, sleep_until},
+};
+
+use crate::{
+    Settings,
+    member_core::MemberCore,
+    types::{Command, ProposalResponder, Proposer, Rejection},
+    write::proposer::Proposal,
+};
+
+/// The most proposals that are taken from the queue at once.
+const RECEIVE: usize = 1_024;
+
+/// The proposals that the task has not taken yet.
+pub(crate) struct Queue {
+    pub(super) sender: mpsc::Sender<Proposal>,
+    /// The task takes this, so that queued proposals, which refer to the member, are dropped when it stops.
+    receiver: Mutex<Option<mpsc::Receiver<Proposal>>>,
+}
+
+impl Queue {
+    pub(crate) fn new(settings: &Settings) -> Self {
+        let (sender, receiver) = mpsc::channel(settings.max_proposals.max(1));
+        Self { sender, receiver: Mutex::new(Some(receiver)) }
+    }
+}
+
+/// Returns the task, which runs until the member stops.
+pub(crate) fn run(core: Arc<MemberCore>) -> impl Future<Output = ()> {
+    let receiver = core.shared.write.queue.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
+    async move {
+        let Some(mut batcher) = receiver.map(|receiver| Batcher::new(receiver, &core.shared.settings)) else { return };
+        while let Some((batch, round)) = batcher.next().await {
+            let at_ms = core.shared.write.clock.now_ms();
+            for mut proposal in batch {
+                let command = Command { at_ms, origin: proposal.origin, payload: std::mem::take(&mut proposal.payload) };
+                let responder = ProposalResponder::new(Arc::new(Appended { proposal, _round: round.clone() }), command.origin.sequence);
+                if core.raft.client_write_ff(command, Some(responder)).await.is_err() {
+                    // Raft has stopped; the task that watches it stops the member.
+                    return;
+                }
+            }
+        }
+    }
+}
+
+/// A proposal until Raft has applied or rejected it.
+struct Appended {
+    proposal: Proposal,
+    _round: RoundGuard,
+}
+
+impl Proposer for Appended {
+    fn completed(&self, sequence: u64, rejection: Option<Rejection>) {
+        self.proposal.proposer.completed(sequence, rejection);
+    }
+}
+
+/// A round ends when the last clone is dropped.
+type RoundGuard = Arc<oneshot::Sender<()>>;
+
+/// The latest round.
+#[derive(Clone, Copy)]
+enum Round {
+    InFlight { began: Instant, entries: usize },
+    Ended { wait_until: Instant, writers: usize },
+}
+
+struct Batcher<T> {
+    queue: mpsc::Receiver<T>,
+    full: usize,
+    max_delay: Duration,
+    round: Round,
+    round_end: oneshot::Receiver<()>,
+}
+
+impl<T> Batcher<T> {
+    fn new(queue: mpsc::Receiver<T>, settings: &Settings) -> Self {
+        let round = Round::Ended { wait_until: Instant::now(), writers: 0 };
+        Self { queue, full: settings.batch_entries, max_delay: settings.batch_delay, round, round_end: oneshot::channel().1 }
+    }
+
+    /// Waits for the next batch; `None` if the queue is closed. Not cancel safe.
+    async fn next(&mut self) -> Option<(Vec<T>, RoundGuard)> {
+        let (mut batch, mut first) = (Vec::new(), None);
+        loop {
+            let (now, due) = (Instant::now(), first.map(|first| self.due(first, batch.len())));
+            if due.is_some_and(|due| due <= now) {
+                let (guard, end) = oneshot::channel();
+                (self.round, self.round_end) = (Round::InFlight { began: now, entries: batch.len() }, end);
+                return Some((batch, Arc::new(guard)));
+            }
+            tokio::select! {
+                // The end comes first, so that a writer that has already returned is not counted twice.
+                biased;
+                _ = &mut self.round_end, if matches!(self.round, Round::InFlight { .. }) => self.end_round(batch.len()),
+                received = self.queue.recv_many(&mut batch, RECEIVE) => {
+                    if received == 0 {
+                        return None;
+                    }
+                    first.get_or_insert_with(Instant::now);
+                }
+                Some(()) = OptionFuture::from(due.map(sleep_until)) => {}
+            }
+        }
+    }
+
+    fn end_round(&mut self, waiting: usize) {
+        if let Round::InFlight { began, entries } = self.round {
+            self.round = Round::Ended { wait_until: Instant::now() + began.elapsed(), writers: entries + waiting };
+        }
+    }
+
+    /// Returns the time at which to append the `waiting` proposals, of which the oldest arrived at `first`.
+    fn due(&self, first: Instant, waiting: usize) -> Instant {
+        match self.round {
+            _ if waiting >= self.full => first,
+            Round::Ended { writers, .. } if waiting >= writers => first,
+            Round::Ended { wait_until, .. } => wait_until.min(first + self.max_delay),
+            Round::InFlight { .. } => first + self.max_delay,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    /// Proposes at these times. Returns the time and size of each batch, if a round takes `round_ms`.
+    async fn batches(arrivals_ms: &'static [u64], round_ms: u64) -> Vec<(u128, usize)> {
+        let ((sender, receiver), began) = (mpsc::channel(100), Instant::now());
+        let settings = Settings { batch_entries: 4, batch_delay: Duration::from_millis(10), ..Settings::default() };
+        tokio::spawn(async move {
+            for (number, at) in arrivals_ms.iter().enumerate() {
+                sleep_until(began + Duration::from_millis(*at)).await;
+                sender.try_send(number).unwrap();
+            }
+            sleep(Duration::from_secs(1)).await;
+        });
+        let (mut batcher, mut batches, mut order) = (Batcher::new(receiver, &settings), Vec::new(), Vec::new());
+        while let Some((batch, round)) = batcher.next().await {
+            batches.push((began.elapsed().as_millis(), batch.len()));
+            order.extend(batch);
+            tokio::spawn(async move {
+                sleep(Duration::from_millis(round_ms)).await;
+                drop(round);
+            });
+        }
+        assert_eq!(order, Vec::from_iter(0..arrivals_ms.len()));
+        batches
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lone_writer_never_waits() {
+        assert_eq!(batches(&[0, 5, 10, 100], 4).await, [(0, 1), (5, 1), (10, 1), (100, 1)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn concurrent_writers_share_a_round() {
+        assert_eq!(batches(&[0, 1, 2, 5, 10, 10, 11], 4).await, [(0, 1), (5, 3), (11, 3)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_writer_that_does_not_return_delays_one_batch_by_one_round() {
+        assert_eq!(batches(&[0, 1, 13], 4).await, [(0, 1), (8, 1), (13, 1)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_round_that_hangs_holds_nothing_beyond_the_delay_or_a_full_batch() {
+        assert_eq!(batches(&[0, 1, 9, 20, 21, 22, 23], 60_000).await, [(0, 1), (11, 2), (23, 4)]);
+    }
+}
