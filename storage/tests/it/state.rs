@@ -130,6 +130,26 @@ async fn a_view_is_never_older_than_the_last_commit() {
     assert_eq!(state.view().unwrap().index(), last);
 }
 
+/// The row cache and the engine are written one after the other, and a view may be taken in between.
+#[tokio::test]
+async fn a_view_reads_the_row_of_its_own_index_beside_a_writer() {
+    let directory = Real::new();
+    let state = &create(directory.disk()).await.state;
+    let write = |index: u64| {
+        let mut transaction = state.begin();
+        transaction.put(b"counter".to_vec(), index.to_string().into());
+        state.commit(transaction, mark(index), None).unwrap();
+    };
+    write(1);
+    std::thread::scope(|threads| {
+        let writer = threads.spawn(|| (2..20_000).for_each(write));
+        while !writer.is_finished() {
+            let view = state.view().unwrap();
+            assert_eq!(view.get(b"counter").unwrap().unwrap(), view.index().to_string());
+        }
+    });
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_flushed_mark_waits_for_the_flush_and_names_where_it_began() {
     let disk = SimDisk::new(1);
@@ -152,11 +172,13 @@ async fn a_failed_write_stops_the_state_for_good() {
     let disk = SimDisk::new(1);
     let store = create(disk.attach()).await;
     disk.set_faults(Faults { full: true, ..Faults::default() });
-    let error = store.state.commit(store.state.begin(), mark(1), None).unwrap_err();
+    let mut transaction = store.state.begin();
+    transaction.put(b"row".to_vec(), b"lost".to_vec());
+    let error = store.state.commit(transaction, mark(1), None).unwrap_err();
     assert!(matches!(error, Error::NoSpace { .. }) && error.is_fatal());
     disk.set_faults(Faults::default());
     assert!(store.state.commit(store.state.begin(), mark(1), None).is_err());
-    assert_eq!(store.state.applied(), None);
+    assert_eq!((store.state.applied(), store.state.view().unwrap().get(b"row").unwrap()), (None, None));
 }
 
 #[tokio::test]
@@ -225,6 +247,7 @@ proptest! {
 fn follow(state: &storage::State, steps: &[Step], bounds: &[(Vec<u8>, Vec<u8>, bool)], stop: usize) {
     let (mut committed, mut index) = (MemoryTables::default(), 0);
     let (mut tables, mut transaction) = (committed.clone(), state.begin());
+    let mut views = Vec::new();
     for step in steps {
         match step {
             Step::Put(key, value) => {
@@ -240,6 +263,7 @@ fn follow(state: &storage::State, steps: &[Step], bounds: &[(Vec<u8>, Vec<u8>, b
                 let ended = std::mem::replace(&mut transaction, state.begin());
                 state.commit(ended, mark(index), Some(Bytes::new())).unwrap();
                 committed = tables.clone();
+                views.push((state.view().unwrap(), committed.clone()));
                 transaction = state.begin();
             }
             Step::Drop => {
@@ -253,6 +277,10 @@ fn follow(state: &storage::State, steps: &[Step], bounds: &[(Vec<u8>, Vec<u8>, b
             assert_eq!(rows(&*state.view().unwrap(), range.clone()), rows(&committed, range.clone()));
             assert_eq!(transaction.get(start).unwrap(), tables.get(start).unwrap());
             assert_eq!(first(&transaction, range.clone(), stop), first(&tables, range, stop));
+            for (view, then) in &views {
+                let keys = [start.clone(), end.clone()];
+                assert_eq!((view.get(start), view.get_many(&keys)), (then.get(start), then.get_many(&keys)));
+            }
         }
     }
 }
