@@ -422,6 +422,7 @@ mod tests {
             "--set: raft.heartbeat must be a duration such as \"150ms\" or \"5s\", not \"soon\""
         );
         assert_eq!(complaint("raft.heartbeat", "100ms"), "default: raft.election_min must be at least three times raft.heartbeat");
+        assert!(complaint("raft.batch_delay", "2s").ends_with("raft.batch_delay must be at most 1s"));
         assert_eq!(complaint("api.listen", "9511"), "--set: api.listen must be host:port, not \"9511\"");
         assert_eq!(complaint("runtime.workers", "257"), "--set: runtime.workers must be from 0 to 256, not 257");
         assert_eq!(complaint("log.format", "xml"), "--set: log.format must be human, json or auto, not \"xml\"");
