@@ -11,20 +11,29 @@ pub(crate) struct Goal {
     /// Whether the bound is a minimum.
     at_least: bool,
     unit: &'static str,
+    is_skipped: bool,
 }
 
 impl Goal {
     pub(crate) fn at_least(measure: impl Into<String>, reached: f64, bound: f64, unit: &'static str) -> Self {
-        Self { measure: measure.into(), reached, bound, at_least: true, unit }
+        Self { measure: measure.into(), reached, bound, at_least: true, unit, is_skipped: false }
     }
 
     pub(crate) fn at_most(measure: impl Into<String>, reached: f64, bound: f64, unit: &'static str) -> Self {
         Self { at_least: false, ..Self::at_least(measure, reached, bound, unit) }
     }
 
+    /// Marks a goal whose measurement cannot run on this machine.
+    pub(crate) fn skipped(self) -> Self {
+        Self { is_skipped: true, ..self }
+    }
+
     fn line(&self) -> String {
-        let Self { measure, reached, bound, at_least, unit } = self;
+        let Self { measure, reached, bound, at_least, unit, .. } = self;
         let (sign, met) = if *at_least { ('≥', reached >= bound) } else { ('≤', reached <= bound) };
+        if self.is_skipped {
+            return format!("| {measure} | {sign} {bound} {unit} | | SKIPPED |\n");
+        }
         format!("| {measure} | {sign} {bound} {unit} | {reached:.2} | {} |\n", if met { "met" } else { "MISSED" })
     }
 }
@@ -43,5 +52,6 @@ mod tests {
         assert_eq!(Goal::at_least("rate", 3.0, 3.0, "×").line(), "| rate | ≥ 3 × | 3.00 | met |\n");
         assert_eq!(Goal::at_most("time", 20.5, 20.0, "ms").line(), "| time | ≤ 20 ms | 20.50 | MISSED |\n");
         assert!(Goal::at_least("rate", f64::NAN, 3.0, "×").line().contains("MISSED"));
+        assert_eq!(Goal::at_most("time", 0.0, 20.0, "ms").skipped().line(), "| time | ≤ 20 ms | | SKIPPED |\n");
     }
 }

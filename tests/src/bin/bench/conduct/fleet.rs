@@ -29,7 +29,7 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     let files = 14_000 + 3 * clusters as u64;
     if plan.backend == Backend::Kubernetes && testkit::process::raise_file_limit()? < files {
         println!("SKIPPED: {clusters} Kubernetes clusters need a hard limit of {files} open files (ulimit -Hn)\n");
-        return Ok(Vec::new());
+        return Ok([calls_goal(0.0), not_ready_goal(0.0), memory_goal(clusters, 0.0)].map(Goal::skipped).into());
     }
     let mut group = Group::start(&runtime, given, plan.backend, 0..plan.members, INTERVAL)?;
     let (pids, began) = (group.members.pids(), Instant::now());
@@ -49,7 +49,7 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     if plan.backend == Backend::Kubernetes {
         let per_minute = calls as f64 * 60.0 / idle.seconds / clusters as f64;
         println!("| Calls to the cloud per idle cluster and minute | {per_minute:.2} |");
-        goals.push(Goal::at_most("calls to the cloud per idle cluster", per_minute, 0.3, "a minute"));
+        goals.push(calls_goal(per_minute));
         goals.push(change(&runtime, &mut group)?);
     }
     let peaks = pids.iter().map(|pid| Ok((usage::resident(*pid)?.1 >> 20) as f64)).collect::<Result<Vec<_>>>()?;
@@ -58,13 +58,22 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     let (orphaned, takeover) = take_over(&mut group)?;
     goals.push(match plan.backend {
         Backend::Docker => Goal::at_most(format!("until a killed member's {orphaned} clusters are polled again"), takeover, 10.0, "s"),
-        Backend::Kubernetes => {
-            let most = peaks.into_iter().fold(0.0, f64::max);
-            Goal::at_most(format!("memory of a member, with {clusters} Kubernetes clusters"), most, 1024.0, "MiB")
-        }
+        Backend::Kubernetes => memory_goal(clusters, peaks.into_iter().fold(0.0, f64::max)),
     });
     println!();
     Ok(goals)
+}
+
+fn calls_goal(per_minute: f64) -> Goal {
+    Goal::at_most("calls to the cloud per idle cluster", per_minute, 0.3, "a minute")
+}
+
+fn not_ready_goal(seconds: f64) -> Goal {
+    Goal::at_most("until a node that is not ready shows", seconds, 15.0, "s")
+}
+
+fn memory_goal(clusters: usize, mib: f64) -> Goal {
+    Goal::at_most(format!("memory of a member, with {clusters} Kubernetes clusters"), mib, 1024.0, "MiB")
 }
 
 fn observe(runtime: &Runtime, group: &mut Group, activity: Activity) -> Result<Observed> {
@@ -78,7 +87,7 @@ fn change(runtime: &Runtime, group: &mut Group) -> Result<Goal> {
     let (count, delays) = (changing.delays.len(), &changing.delays);
     let (median, longest) = delays.get(count / 2).zip(delays.last()).ok_or("no node has failed")?;
     println!("| Until a node that is not ready shows, of {count}: median / longest | {median:.1?} / {longest:.1?} |");
-    Ok(Goal::at_most("until a node that is not ready shows", longest.as_secs_f64(), 15.0, "s"))
+    Ok(not_ready_goal(longest.as_secs_f64()))
 }
 
 /// Kills the leader. Returns the number of its clusters, and the seconds until other members have polled them.
