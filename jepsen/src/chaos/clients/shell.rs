@@ -148,7 +148,11 @@ impl Shell {
         let rows = reply.body.get("nodes").and_then(Value::as_array).cloned().unwrap_or_default();
         for uuid in rows.iter().filter_map(|row| row.get("uuid").and_then(Value::as_str)) {
             let request = Request { method: Method::DELETE, ..Request::get(format!("/v1/nodes/{uuid}")) };
-            self.front.ask(&request, ATTEMPT).await?;
+            match self.front.send(&request, ATTEMPT).await {
+                // With 409 the node's cluster is left. An error here would hide the command that failed to delete it.
+                Attempt::Answered(reply) if matches!(reply.status, 200..300 | 409) => {}
+                other => return Err(Error::Setup(format!("failed to delete the node {uuid}: {other}"))),
+            }
         }
         Ok(())
     }
