@@ -294,7 +294,8 @@ impl PeerService {
             return Err(Refused::new(format!("operation {} is not waiting to be executed", operation.id)));
         }
         let worker = self.owned(&view, operation.cluster)?;
-        let taken = || Refused::new(format!("another caller is already reading the output of operation {}", operation.id));
+        // That caller may be a dead member whose connection has not timed out yet.
+        let taken = || Refused::transient(format!("another caller is already reading the output of operation {}", operation.id));
         let receiver = worker.register_caller(operation.id).ok_or_else(taken)?;
         let stream: BoxStream<'static, _> = ReceiverStream::new(receiver).map(|output| Ok(encode(output))).boxed();
         Ok(stream)

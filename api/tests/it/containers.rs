@@ -211,6 +211,18 @@ async fn container_requests_time_out() {
 }
 
 #[tokio::test]
+async fn a_retry_reads_a_command_that_has_not_started() {
+    let server = with_bay().await;
+    server.post("/v1/containers", r#"{"name":"c","image":"i","bay_uuid":"bay"}"#).send().await.is(201);
+    let run = |command| server.ask("PUT", &format!("/v1/containers/c/execute?command={command}")).header("idempotency-key", command);
+    assert!(run("delayed").send().await.text.contains("interrupted"));
+    assert_eq!(run("delayed").send().await.is(200).json()["output"], "ran delayed\n");
+    assert!(run("delayed").send().await.is(409).text.contains("was run before"));
+    assert!(run("abandoned").send().await.text.contains("interrupted"));
+    assert!(run("abandoned").send().await.is(409).text.contains("did not run"));
+}
+
+#[tokio::test]
 async fn silent_exec_times_out() {
     let server = with_bay().await;
     server.post("/v1/containers", r#"{"name":"c","image":"i","bay_uuid":"bay"}"#).send().await.is(201);

@@ -1,13 +1,16 @@
 //! A mock conductor: owns every cluster, ends operations according to the container's image name, and serves peer RPCs.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use bytes::Bytes;
 use futures::StreamExt;
 use model::{
     Actor, Command, MemberId,
     cluster::{Observed, obstacle::Obstacle},
-    command::{Assign, Assignment, ContainerObservation, Observation, OperationEnd, SnapshotCreate, WorkloadObservation},
+    command::{Assign, Assignment, ContainerObservation, Observation, OperationEnd, SnapshotCreate, StepBegin, WorkloadObservation},
     container::{self, ContainerStatus},
     operation::{self, Failure, Kind, Operation, State, Subject},
     ownership::{self, Reason},
@@ -29,12 +32,14 @@ pub(crate) const TOO_MANY: u32 = 613;
 
 pub(crate) struct Owner {
     handle: Handle,
+    /// The command `delayed` loses its first reader before it starts.
+    has_delayed: AtomicBool,
 }
 
 /// Starts the mock, which runs until the test ends.
 pub(crate) fn start(server: &Server) {
     let handle = server.handle.clone();
-    handle.serve(Arc::new(Owner { handle: handle.clone() }));
+    handle.serve(Arc::new(Owner { handle: handle.clone(), has_delayed: AtomicBool::new(false) }));
     tokio::spawn(async move {
         let mut changes = handle.changes();
         loop {
@@ -209,6 +214,16 @@ impl CallHandler for Owner {
                 let reading = self.handle.read(Consistency::AtLeast(asked.index), soon()).await.unwrap();
                 let operation = operation::query::by_id(&*reading.view, asked.operation).unwrap().unwrap();
                 let command = operation.command.unwrap_or_default();
+                let epoch = ownership::query::of(&*reading.view, operation.cluster).unwrap().unwrap().epoch;
+                if command == "abandoned" {
+                    let end = OperationEnd { operation: operation.id, epoch, state: State::Failed.into(), ..OperationEnd::default() };
+                    write(&self.handle, Command::OperationEnd(end)).await;
+                }
+                if command == "abandoned" || (command == "delayed" && !self.has_delayed.swap(true, Ordering::Relaxed)) {
+                    return Ok(futures::stream::empty().boxed());
+                }
+                let begin = StepBegin { operation: operation.id, epoch, name: "execute".to_owned(), ..StepBegin::default() };
+                write(&self.handle, Command::StepBegin(begin)).await;
                 if command == "silent" {
                     return Ok(futures::stream::pending().boxed());
                 }

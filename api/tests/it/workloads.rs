@@ -199,6 +199,8 @@ async fn pod_serves_logs_and_runs_commands_once() {
     run("?command=fail").send().await.is(409);
     run("?command=once").header("idempotency-key", "x").send().await.is(200);
     assert_eq!(run("?command=once").header("idempotency-key", "x").send().await.is(409).header("jeroboam-replayed"), Some("true"));
+    assert!(run("?command=delayed").header("idempotency-key", "y").send().await.text.contains("interrupted"));
+    run("?command=delayed").header("idempotency-key", "y").send().await.is(200);
     run("?command=id").as_("reader").send().await.is(403);
     server.get("/v1/pods/web/logs").as_("other").send().await.is(404);
     let (_, service) = &manifests()[1];

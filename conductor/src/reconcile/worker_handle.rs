@@ -168,18 +168,18 @@ impl WorkerHandle {
         work(&mut self.callers.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Registers the caller that receives an execute's output; `None` if there already is one.
+    /// Registers the caller that receives an execute's output; `None` if another one is still connected.
     pub(crate) fn register_caller(&self, operation: OperationId) -> Option<mpsc::Receiver<Output>> {
         let (sender, receiver) = mpsc::channel(OUTPUT_QUEUE);
-        let first = self.callers(|callers| match callers.entry(operation) {
-            std::collections::btree_map::Entry::Vacant(entry) => {
-                entry.insert(sender);
-                true
+        let registered = self.callers(|callers| {
+            let is_free = callers.get(&operation).is_none_or(mpsc::Sender::is_closed);
+            if is_free {
+                callers.insert(operation, sender);
             }
-            std::collections::btree_map::Entry::Occupied(_) => false,
+            is_free
         });
         self.wake.notify_one();
-        first.then_some(receiver)
+        registered.then_some(receiver)
     }
 
     /// Whether a caller is waiting for an execute's output.
@@ -259,6 +259,17 @@ mod tests {
         assert_eq!(handle.paused_until(), Some(began + (FIRST_PAUSE + WORK) + FIRST_PAUSE * 2), "each hold is longer than the one before");
         advance(REQUEST_TTL).await;
         assert!(!handle.should_release() && handle.paused_until().is_none() && handle.next_pause().is_none(), "nobody repeats it");
+    }
+
+    #[test]
+    fn only_a_disconnected_caller_is_replaced() {
+        let (handle, operation) = (WorkerHandle::new(3), OperationId::default());
+        let first = handle.register_caller(operation).unwrap();
+        assert!(handle.register_caller(operation).is_none());
+        drop(first);
+        let mut second = handle.register_caller(operation).unwrap();
+        handle.take_caller(operation).unwrap().try_send(Output::default()).unwrap();
+        assert!(second.try_recv().is_ok());
     }
 
     #[test]

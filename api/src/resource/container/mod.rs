@@ -5,6 +5,7 @@
 
 pub(crate) mod classic;
 pub(crate) mod collected;
+pub(crate) mod execution;
 pub(crate) mod fault;
 mod host;
 pub(crate) mod logs;

@@ -9,14 +9,13 @@ use model::{
     defaults,
     id::{ClusterId, ContainerId, OperationId},
     operation::Kind,
-    peer::{ExecuteRequest, method},
 };
 use prost::Message;
 use uuid::Uuid;
 
 use super::{
     collected::Executed,
-    fault, host,
+    execution, fault, host,
     outcome::{self, Ended},
     owner,
 };
@@ -216,17 +215,11 @@ pub(super) async fn update(
     }
 }
 
-/// Proposes an action. Also returns the container, unless the request is a replay.
-async fn accept(
-    call: &Call<'_>,
-    name: &str,
-    kind: Kind,
-    command: Option<String>,
-    rule: &str,
-) -> Result<(Applied, Option<Container>), Error> {
+/// Proposes an action.
+async fn accept(call: &Call<'_>, name: &str, kind: Kind, command: Option<String>, rule: &str) -> Result<Applied, Error> {
     let reading = call.read_newest().await?;
     if let Some(applied) = call.prior_outcome(&reading)? {
-        return Ok((applied, None));
+        return Ok(applied);
     }
     let container = find(call, &*reading.view, name, rule)?;
     drop(reading);
@@ -238,15 +231,14 @@ async fn accept(
         timeout_ms: defaults::CONTAINER_ACT_TIMEOUT_MS,
         command,
     };
-    let applied = call.write(Command::ContainerAct(act)).await?;
-    Ok((applied, Some(container)))
+    call.write(Command::ContainerAct(act)).await
 }
 
 /// Runs an action and waits until it completes or the wait times out.
 pub(super) async fn act(call: &Call<'_>, name: &str, kind: Kind, rule: &str) -> Result<ActionResult, Error> {
     call.allow_any(rule)?;
     let changes = call.app.handle.changes();
-    let (applied, _) = accept(call, name, kind, None, rule).await?;
+    let applied = accept(call, name, kind, None, rule).await?;
     let operation = applied.operation();
     let ended = match operation {
         Some(operation) => match outcome::wait(call, changes, OperationId::new(operation)).await {
@@ -267,23 +259,8 @@ pub(super) fn stream_error(ended: &model::peer::Ended) -> Error {
 /// Runs a command in a container, at most once, and collects its output.
 pub(super) async fn execute(call: &Call<'_>, name: &str, command: String) -> Result<Executed, Error> {
     call.allow_any("container:execute")?;
-    let (applied, container) = accept(call, name, Kind::ContainerExecute, Some(command), "container:execute").await?;
-    let (Some(container), Some(operation)) = (container.filter(|_| !applied.replayed), applied.operation()) else {
-        return Err(ran_before());
-    };
-    let request = ExecuteRequest { operation: OperationId::new(operation), index: applied.index }.encode_to_vec();
-    let stream = owner::stream(call, container.cluster, method::EXECUTE, &request).await?;
-    let collected = owner::collect(call, stream).await?;
-    match &collected.ended {
-        Some(ended) if ended.exit_code.is_none() && ended.reason.is_some() => Err(stream_error(ended)),
-        Some(ended) => Ok(Executed { output: collected.text(), exit_code: ended.exit_code }),
-        None => Err(Error::engine("the output stream was interrupted; the result of the command is unknown")),
-    }
-}
-
-/// Returns the error for a command whose idempotency key has been used.
-pub(crate) fn ran_before() -> Error {
-    Error::class(Class::Conflict, "this command was run before under the same idempotency key; its output is not kept").replayed(true)
+    let applied = accept(call, name, Kind::ContainerExecute, Some(command), "container:execute").await?;
+    execution::collect(call, &applied).await
 }
 
 impl Row for Container {

@@ -6,7 +6,7 @@ use model::{
     defaults,
     id::OperationId,
     operation::Kind,
-    peer::{Ended, ExecuteRequest, PodLogsRequest, method},
+    peer::{Ended, PodLogsRequest, method},
 };
 use prost::Message;
 
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     error::Error,
-    resource::container::{collected::Executed, fault, operations::ran_before, owner},
+    resource::container::{collected::Executed, execution, fault, owner},
     rest::call::Call,
 };
 
@@ -54,8 +54,9 @@ pub(super) async fn execute(
 ) -> Result<Executed, Error> {
     call.allow_any("pod:execute")?;
     let reading = call.read_newest().await?;
-    if call.prior_outcome(&reading)?.is_some() {
-        return Err(ran_before());
+    if let Some(applied) = call.prior_outcome(&reading)? {
+        drop(reading);
+        return execution::collect(call, &applied).await;
     }
     let pod = named(call, collection, reference, &*reading.view, "pod:execute")?;
     drop(reading);
@@ -67,13 +68,5 @@ pub(super) async fn execute(
         timeout_ms: defaults::CONTAINER_ACT_TIMEOUT_MS,
     };
     let applied = call.write(Command::WorkloadExecute(accepted)).await?;
-    let Some(operation) = applied.operation().filter(|_| !applied.replayed) else { return Err(ran_before()) };
-    let request = ExecuteRequest { operation: OperationId::new(operation), index: applied.index }.encode_to_vec();
-    let stream = owner::stream(call, pod.cluster, method::EXECUTE, &request).await?;
-    let collected = owner::collect(call, stream).await?;
-    match &collected.ended {
-        Some(ended) if ended.exit_code.is_none() && ended.reason.is_some() => Err(stream_error(ended)),
-        Some(ended) => Ok(Executed { output: collected.text(), exit_code: ended.exit_code }),
-        None => Err(Error::engine("the output stream was interrupted; the result of the command is unknown")),
-    }
+    execution::collect(call, &applied).await
 }
