@@ -14,8 +14,8 @@ use crate::{
     wait::Cleanup,
 };
 
-/// These compare times with targets, so each has the machine to itself.
-const ALONE: &[&str] = &["scale", "hang", "storm", "scenarios", "churn", "rolling", "failover"];
+/// These compare times with targets, or write at a fixed rate, which piles up retries on a busy machine. Each has it to itself.
+const ALONE: &[&str] = &["scale", "hang", "storm", "scenarios", "churn", "rolling", "failover", "durability", "membership"];
 
 /// The others mostly wait for leases and timeouts, so they run side by side. Only one lane may use the Docker Engine.
 const LANES: [(&str, &[&str]); 3] = [
@@ -29,7 +29,7 @@ const LANES: [(&str, &[&str]); 3] = [
             "faults --seeds 175..200 --members 5 --workload ownership",
         ],
     ),
-    ("mocks", &["calls", "race", "stacks", "authorities", "secrets", "durability", "membership", "linearizable", "balancer", "pairs"]),
+    ("mocks", &["calls", "race", "stacks", "authorities", "secrets", "linearizable", "balancer", "pairs"]),
 ];
 
 /// Runs one campaign with these arguments, or else all.
