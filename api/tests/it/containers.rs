@@ -220,11 +220,17 @@ async fn a_retry_reads_a_command_that_has_not_started() {
     assert!(run("delayed").send().await.is(409).text.contains("was run before"));
     assert!(run("abandoned").send().await.text.contains("interrupted"));
     assert!(run("abandoned").send().await.is(409).text.contains("did not run"));
+    assert!(run("delayed-fail").send().await.text.contains("interrupted"));
+    let as_reader = run("delayed-fail").send().await.is(409).text;
+    assert!(as_reader.contains("Container is not running") && !as_reader.contains("idempotency"), "{as_reader}");
+    assert!(run("delayed-fail").send().await.is(409).text.contains("failed (Container is not running)"));
 }
 
 #[tokio::test]
 async fn silent_exec_times_out() {
     let server = with_bay().await;
     server.post("/v1/containers", r#"{"name":"c","image":"i","bay_uuid":"bay"}"#).send().await.is(201);
-    server.ask("PUT", "/v1/containers/c/execute?command=silent").send().await.is(503);
+    let run = || server.ask("PUT", "/v1/containers/c/execute?command=silent").header("idempotency-key", "once");
+    run().send().await.is(503);
+    assert!(run().send().await.is(409).text.contains("may have run"));
 }

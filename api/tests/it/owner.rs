@@ -1,8 +1,8 @@
 //! A mock conductor: owns every cluster, ends operations according to the container's image name, and serves peer RPCs.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
 };
 
 use bytes::Bytes;
@@ -32,14 +32,14 @@ pub(crate) const TOO_MANY: u32 = 613;
 
 pub(crate) struct Owner {
     handle: Handle,
-    /// The command `delayed` loses its first reader before it starts.
-    has_delayed: AtomicBool,
+    /// A command that begins with `delayed` loses its first reader before it starts. These have lost it.
+    delayed: Mutex<BTreeSet<String>>,
 }
 
 /// Starts the mock, which runs until the test ends.
 pub(crate) fn start(server: &Server) {
     let handle = server.handle.clone();
-    handle.serve(Arc::new(Owner { handle: handle.clone(), has_delayed: AtomicBool::new(false) }));
+    handle.serve(Arc::new(Owner { handle: handle.clone(), delayed: Mutex::default() }));
     tokio::spawn(async move {
         let mut changes = handle.changes();
         loop {
@@ -219,7 +219,7 @@ impl CallHandler for Owner {
                     let end = OperationEnd { operation: operation.id, epoch, state: State::Failed.into(), ..OperationEnd::default() };
                     write(&self.handle, Command::OperationEnd(end)).await;
                 }
-                if command == "abandoned" || (command == "delayed" && !self.has_delayed.swap(true, Ordering::Relaxed)) {
+                if command == "abandoned" || (command.starts_with("delayed") && self.delayed.lock().unwrap().insert(command.clone())) {
                     return Ok(futures::stream::empty().boxed());
                 }
                 let begin = StepBegin { operation: operation.id, epoch, name: "execute".to_owned(), ..StepBegin::default() };
@@ -227,11 +227,14 @@ impl CallHandler for Owner {
                 if command == "silent" {
                     return Ok(futures::stream::pending().boxed());
                 }
-                let ended = if command == "fail" {
+                let ended = if command.ends_with("fail") {
                     Ended { exit_code: None, reason: Some("Container is not running".to_owned()), failure: Failure::State.into() }
                 } else {
                     Ended { exit_code: Some(0), ..Ended::default() }
                 };
+                let state = if ended.exit_code.is_some() { State::Succeeded } else { State::Failed }.into();
+                let end = OperationEnd { operation: operation.id, epoch, state, reason: ended.reason.clone(), ..OperationEnd::default() };
+                write(&self.handle, Command::OperationEnd(end)).await;
                 Ok(futures::stream::iter([output(&format!("ran {command}\n"), None), output("", Some(ended))]).boxed())
             }
             other => Err(Refused::new(format!("{other} is not known here"))),

@@ -184,7 +184,7 @@ impl WorkerHandle {
 
     /// Whether a caller is waiting for an execute's output.
     pub(crate) fn has_caller(&self, operation: OperationId) -> bool {
-        self.callers(|callers| callers.contains_key(&operation))
+        self.callers(|callers| callers.get(&operation).is_some_and(|caller| !caller.is_closed()))
     }
 
     /// Removes and returns the sender of an execute's output.
@@ -266,7 +266,9 @@ mod tests {
         let (handle, operation) = (WorkerHandle::new(3), OperationId::default());
         let first = handle.register_caller(operation).unwrap();
         assert!(handle.register_caller(operation).is_none());
+        assert!(handle.has_caller(operation));
         drop(first);
+        assert!(!handle.has_caller(operation), "the command must not start without a reader");
         let mut second = handle.register_caller(operation).unwrap();
         handle.take_caller(operation).unwrap().try_send(Output::default()).unwrap();
         assert!(second.try_recv().is_ok());

@@ -7,6 +7,7 @@
 use model::{
     Class,
     operation::{Failure, Kind},
+    peer::Ended,
 };
 
 use crate::error::Error;
@@ -24,6 +25,11 @@ pub(crate) fn of(kind: Kind, failure: Failure, words: &str) -> Error {
         Failure::None => return Error::engine(words),
     };
     Error::class(class, words)
+}
+
+/// Converts the engine's error at the end of a log or of a command's output.
+pub(crate) fn of_stream(ended: &Ended) -> Error {
+    of(Kind::ContainerExecute, ended.failure(), ended.reason.as_deref().unwrap_or_default())
 }
 
 #[cfg(test)]

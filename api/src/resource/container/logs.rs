@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::{
     classic::Output,
-    operations, owner,
+    fault, operations, owner,
     relay::{self, Relay},
 };
 use crate::{
@@ -86,7 +86,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
     if !follow {
         let collected = owner::collect(call, owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?).await?;
         return match &collected.ended {
-            Some(ended) if ended.reason.is_some() => Err(operations::stream_error(ended)),
+            Some(ended) if ended.reason.is_some() => Err(fault::of_stream(ended)),
             _ => Reply::json(&Output { output: collected.text() }).map(Either::Left),
         };
     }

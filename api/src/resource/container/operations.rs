@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::{
     collected::Executed,
-    execution, fault, host,
+    execution, host,
     outcome::{self, Ended},
     owner,
 };
@@ -249,11 +249,6 @@ pub(super) async fn act(call: &Call<'_>, name: &str, kind: Kind, rule: &str) -> 
         None => Ended::Done,
     };
     Ok(ActionResult { ended, operation, replayed: applied.replayed })
-}
-
-/// Converts the engine's error at the end of a stream.
-pub(super) fn stream_error(ended: &model::peer::Ended) -> Error {
-    fault::of(Kind::ContainerExecute, ended.failure(), ended.reason.as_deref().unwrap_or_default())
 }
 
 /// Runs a command in a container, at most once, and collects its output.

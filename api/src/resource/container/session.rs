@@ -93,7 +93,7 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Reply<Raw<EventStream>>, Err
     let container = operations::find(call, &*call.read_newest().await?.view, call.param(0), RULE)?;
     let relay = Relay::reserve(call, RULE, &container)?;
     if call.write(Command::ContainerSession(ContainerSession { id: container.id })).await?.replayed {
-        return Err(execution::ran_before());
+        return Err(execution::requested_before());
     }
     let request = SessionOpen { key: key(call, &container, call.uuid().to_string()), ..request };
     let (member, output) = owner::open(call, container.cluster, method::SESSION_OPEN, &request.encode_to_vec()).await?;

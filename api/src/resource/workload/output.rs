@@ -5,8 +5,7 @@ use model::{
     command::WorkloadExecute,
     defaults,
     id::OperationId,
-    operation::Kind,
-    peer::{Ended, PodLogsRequest, method},
+    peer::{PodLogsRequest, method},
 };
 use prost::Message;
 
@@ -19,11 +18,6 @@ use crate::{
     resource::container::{collected::Executed, execution, fault, owner},
     rest::call::Call,
 };
-
-/// Converts the engine's error at the end of a stream.
-fn stream_error(ended: &Ended) -> Error {
-    fault::of(Kind::WorkloadExecute, ended.failure(), ended.reason.as_deref().unwrap_or_default())
-}
 
 /// Returns a pod's logs.
 pub(super) async fn logs(
@@ -40,7 +34,7 @@ pub(super) async fn logs(
     let stream = owner::stream(call, pod.cluster, method::POD_LOGS, &request).await?;
     let collected = owner::collect(call, stream).await?;
     match &collected.ended {
-        Some(ended) if ended.reason.is_some() => Err(stream_error(ended)),
+        Some(ended) if ended.reason.is_some() => Err(fault::of_stream(ended)),
         _ => Ok(collected.text()),
     }
 }
