@@ -174,7 +174,8 @@ async fn all_runners(options: &Options, plan: &Plan, cells: &[Cell], outcomes: &
         }
     }
     // One task is enough: the slow work happens in the members and in the lifecycles, which have their own tasks.
-    let ended = futures::future::join_all(workers.into_iter().map(Work::run)).await;
+    let run = async |work: Work| work.run().await.inspect_err(|error| progress.say(&format!("HARNESS  a worker has failed: {error}")));
+    let ended = futures::future::join_all(workers.into_iter().map(run)).await;
     ended.into_iter().filter_map(Result::err).collect()
 }
 

@@ -10,7 +10,7 @@ use super::{
     runner::LEASE,
 };
 use crate::{
-    Error,
+    Error, Wait,
     process::{Program, run},
 };
 
@@ -53,9 +53,32 @@ async fn broken(binary: &Path, arguments: &[&str], cell: &Cell, log: PathBuf) ->
     let mut program = program.with_environment("JEROBOAM_FAULTS", &cell.order());
     program.start()?;
     if cell.fault == Fault::Stop {
-        tokio::time::sleep(LEASE * 2).await;
-        program.resume()?;
+        resume_after(&mut program, LEASE * 2).await?;
     }
     program.wait(COMMAND).await.map_err(|_| Error::Setup(format!("{} {}: timed out", binary.display(), arguments.join(" "))))?;
     Ok(program.read_log())
+}
+
+/// Resumes a command `pause` after it has stopped itself. An earlier SIGCONT would be lost, and leave it stopped for good.
+async fn resume_after(program: &mut Program, pause: Duration) -> Result<(), Error> {
+    let has_stopped = async || Ok(program.is_paused() || !program.is_running());
+    Wait::every_ms(25, COMMAND).until("the command to reach its fault point", has_stopped).await?;
+    tokio::time::sleep(pause).await;
+    program.resume_if_running()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_command_ends_if_it_stops_later_than_the_pause_or_never() {
+        let directory = tempfile::tempdir().unwrap();
+        for script in ["sleep 0.3; kill -STOP $$", "true"] {
+            let mut program = Program::new("late", Path::new("sh"), vec!["-c".into(), script.into()], directory.path().join("log"));
+            program.start().unwrap();
+            resume_after(&mut program, Duration::from_millis(10)).await.unwrap();
+            assert!(program.wait(COMMAND).await.unwrap().success(), "{script}");
+        }
+    }
 }
