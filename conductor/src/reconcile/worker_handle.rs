@@ -182,9 +182,9 @@ impl WorkerHandle {
         registered.then_some(receiver)
     }
 
-    /// Whether a caller is waiting for an execute's output.
+    /// Whether a caller has asked for an execute's output. It may have disconnected since, and still expects the command to run.
     pub(crate) fn has_caller(&self, operation: OperationId) -> bool {
-        self.callers(|callers| callers.get(&operation).is_some_and(|caller| !caller.is_closed()))
+        self.callers(|callers| callers.contains_key(&operation))
     }
 
     /// Removes and returns the sender of an execute's output.
@@ -266,9 +266,8 @@ mod tests {
         let (handle, operation) = (WorkerHandle::new(3), OperationId::default());
         let first = handle.register_caller(operation).unwrap();
         assert!(handle.register_caller(operation).is_none());
-        assert!(handle.has_caller(operation));
         drop(first);
-        assert!(!handle.has_caller(operation), "the command must not start without a reader");
+        assert!(handle.has_caller(operation), "a client that hangs up does not cancel its command");
         let mut second = handle.register_caller(operation).unwrap();
         handle.take_caller(operation).unwrap().try_send(Output::default()).unwrap();
         assert!(second.try_recv().is_ok());
