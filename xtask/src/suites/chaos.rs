@@ -15,11 +15,12 @@ use crate::{
 };
 
 /// These compare times with targets, or write at a fixed rate, which piles up retries on a busy machine. Each has it to itself.
-const ALONE: &[&str] = &["scale", "hang", "storm", "scenarios", "churn", "rolling", "failover", "durability", "membership"];
+/// `clients` needs both cores for Python, and takes several times as long beside the lanes' many processes.
+const ALONE: &[&str] = &["scale", "clients", "hang", "storm", "scenarios", "churn", "rolling", "failover", "durability", "membership"];
 
 /// The others mostly wait for leases and timeouts, so they run side by side. Only one lane may use the Docker Engine.
 const LANES: [(&str, &[&str]); 3] = [
-    ("docker", &["matrix", "clients", "containers", "volumes"]),
+    ("docker", &["matrix", "containers", "volumes"]),
     (
         "faults",
         &[
@@ -74,10 +75,6 @@ fn campaign(arguments: &[&str]) -> Result<()> {
 }
 
 fn all() -> Result<()> {
-    // On a new machine these compile for minutes, which would starve the other lanes. `clients` reports a failure as its own result.
-    for installed in [clients::install(&[]), Kubernetes::shared()?.install(&["kubemark"]).map(drop)] {
-        installed.err().inspect(|error| say!("{error:#}"));
-    }
     let results = std::sync::Mutex::new(Vec::new());
     let lane = |campaigns: &[&'static str]| {
         campaigns.iter().try_for_each(|line| {

@@ -1,8 +1,8 @@
 //! Runs the Magnum clients published since 2015 while members are killed.
 //!
 //! Each client runs all its commands twice, behind the shipped load balancer configuration and with tokens of a real Keystone: once against
-//! healthy members (the baseline), and once while a member is killed and restarted every 20 s. Exit status, stdout and stderr must be the
-//! same both times. In the baseline, each command must also succeed or be refused as expected.
+//! healthy members (the baseline), and once while a member is killed and restarted about every 20 s. Exit status, stdout and stderr must be
+//! the same both times. In the baseline, each command must also succeed or be refused as expected.
 //!
 //! Clusters that are resized use the scripted Heat. Containers run on a real Docker Engine, and pods on a real Kubernetes if the client
 //! supports them. Command durations are not checked, since Python's startup time dominates them.
@@ -56,7 +56,7 @@ pub struct Plan {
     /// Clients to run concurrently
     #[arg(long, default_value_t = 3)]
     pub together: usize,
-    /// The interval between kills.
+    /// The mean interval between kills.
     #[arg(skip = Duration::from_secs(20))]
     pub pause: Duration,
 }
@@ -297,12 +297,13 @@ async fn run_all(shells: &[Shell], together: usize, when: &str) -> Result<Vec<Ve
     join_all(shells.iter().map(run)).await.into_iter().collect()
 }
 
-/// Kills a member and starts it again, until all have typed everything.
+/// Kills and restarts members in turn until all clients have finished.
 async fn kill(harness: &mut Harness, plan: &Plan, busy: &InFlight, over: &AtomicBool) -> Result<Kills, Error> {
     let mut kills = Kills::default();
     let targets = [Target::Leader, Target::Follower, Target::Owner];
     for target in targets.into_iter().cycle() {
-        sleep(plan.pause / 2).await;
+        // Clients resume when a failover ends, so a fixed interval would hit the same commands in every run.
+        sleep(plan.pause / 200 * u32::try_from(harness.rng.between(75, 125)).unwrap_or(100)).await;
         if over.load(Ordering::Relaxed) {
             break;
         }
