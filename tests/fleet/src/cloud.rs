@@ -16,6 +16,7 @@ use bytes::Bytes;
 use http::{Method, Response, request::Parts};
 use serde_json::{Value, json};
 use testkit::backend::{
+    VirtualHosts,
     cloud::{self, CloudRequest, Pace},
     listener::{self, Body, Listener, Lost},
 };
@@ -54,11 +55,12 @@ impl Cloud {
     /// Starts the cloud. Its servers join at the `host:port` of these members, and its masters serve `api_port`. Each node reports its
     /// unchanged status once per `heartbeat`.
     pub fn start(members: Vec<String>, api_port: u16, heartbeat: Duration) -> Result<Self> {
-        // Each cluster takes a listener and a connection.
+        // Each cluster takes a connection.
         testkit::process::raise_file_limit()?;
         let runtime = Builder::new_multi_thread().thread_name("cloud").enable_all().build()?;
         let polls = Arc::<Polls>::default();
-        let booter = Arc::new(Booter::new(members, Apis::new(Arc::clone(&polls), api_port, heartbeat))?);
+        let hosts = runtime.block_on(async { VirtualHosts::start(api_port) })?;
+        let booter = Arc::new(Booter::new(members, Apis::new(Arc::clone(&polls), hosts, heartbeat))?);
         let state = Arc::new(State { projects: Mutex::default(), calls: AtomicU64::new(0), began: Instant::now(), booter });
         let served = Arc::clone(&state);
         let serve = move |head, body: Bytes| std::future::ready(served.respond(head, &body).ok_or(Lost));

@@ -14,9 +14,9 @@ use futures::{Stream, StreamExt as _, future, stream};
 use http::{Response, StatusCode, request::Parts};
 use serde_json::{Value, json};
 use testkit::backend::{
-    Tls,
+    Tls, VirtualHosts,
     kubernetes::{Kubernetes, KubernetesRequest},
-    listener::{self, Body, Listener, Lost},
+    listener::{self, Body, Lost},
 };
 use tokio::time::sleep;
 
@@ -29,16 +29,10 @@ static NODE: LazyLock<Value> = LazyLock::new(|| serde_json::from_str(include_str
 /// The APIs by the ID of their cluster.
 #[derive(Debug)]
 pub(crate) struct Apis {
-    running: Mutex<HashMap<String, Running>>,
+    running: Mutex<HashMap<String, Arc<Mutex<Api>>>>,
     polls: Arc<Polls>,
-    port: u16,
+    hosts: VirtualHosts,
     heartbeat: Duration,
-}
-
-#[derive(Debug)]
-struct Running {
-    api: Arc<Mutex<Api>>,
-    _listener: Listener,
 }
 
 #[derive(Debug)]
@@ -51,8 +45,8 @@ struct Api {
 }
 
 impl Apis {
-    pub(crate) fn new(polls: Arc<Polls>, port: u16, heartbeat: Duration) -> Self {
-        Self { running: Mutex::default(), polls, port, heartbeat }
+    pub(crate) fn new(polls: Arc<Polls>, hosts: VirtualHosts, heartbeat: Duration) -> Self {
+        Self { running: Mutex::default(), polls, hosts, heartbeat }
     }
 
     /// Starts the API of a cluster without nodes.
@@ -65,15 +59,14 @@ impl Apis {
             }
             future::ready(respond(&served, &head, &body, heartbeat).ok_or(Lost))
         };
-        let listener = Listener::start((address, self.port).into(), serve)?.with_http2();
-        listener.set_tls(tls)?;
-        lock(&self.running).insert(cluster.to_owned(), Running { api, _listener: listener });
+        self.hosts.add(address, tls, serve)?;
+        lock(&self.running).insert(cluster.to_owned(), api);
         Ok(())
     }
 
     /// Changes a cluster's objects.
     pub(crate) fn change(&self, cluster: &str, change: impl FnOnce(&mut Kubernetes)) -> Result<()> {
-        let api = Arc::clone(&lock(&self.running).get(cluster).ok_or_else(|| format!("the cluster {cluster} has no API"))?.api);
+        let api = Arc::clone(lock(&self.running).get(cluster).ok_or_else(|| format!("the cluster {cluster} has no API"))?);
         change(lock(&api).changing());
         Ok(())
     }

@@ -132,13 +132,17 @@ impl Listener {
 
     /// Turns on TLS or replaces the certificates, for new connections.
     pub fn set_tls(&self, tls: &Tls) -> Result<(), Error> {
-        let mut config = tls.server_config().map_err(|error| Error::Setup(format!("invalid TLS settings for a mock: {error}")))?;
-        if self.offers_http2 {
-            config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
-        }
-        *self.tls.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(config));
+        *self.tls.write().unwrap_or_else(PoisonError::into_inner) = Some(tls_config(tls, self.offers_http2)?);
         Ok(())
     }
+}
+
+pub(super) fn tls_config(tls: &Tls, offers_http2: bool) -> Result<Arc<ServerConfig>, Error> {
+    let mut config = tls.server_config().map_err(|error| Error::Setup(format!("invalid TLS settings for a mock: {error}")))?;
+    if offers_http2 {
+        config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
+    }
+    Ok(Arc::new(config))
 }
 
 /// A child that another thread has just forked keeps the closed socket listening until it executes its program.
@@ -163,7 +167,7 @@ async fn until_frozen(connection: impl Future<Output = ()>, mut frozen: watch::R
     }
 }
 
-async fn connection<H, F>(stream: TcpStream, tls: Option<Arc<ServerConfig>>, handler: H)
+pub(super) async fn connection<H, F>(stream: TcpStream, tls: Option<Arc<ServerConfig>>, handler: H)
 where
     H: Fn(Parts, Bytes) -> F + Clone + Send + 'static,
     F: Future<Output = Result<Response<Body>, Lost>> + Send + 'static,

@@ -37,6 +37,7 @@ pub mod swarm;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod virtual_hosts;
 pub mod world;
 
 pub use caller::Caller;
@@ -47,4 +48,5 @@ pub use request::BackendRequest;
 pub use script::Script;
 pub use server::Backend;
 pub use tls::Tls;
+pub use virtual_hosts::VirtualHosts;
 pub use world::{Effect, World};

@@ -25,9 +25,8 @@ const INTERVAL: Duration = Duration::from_secs(60);
 /// Prints the table and returns the goals.
 pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     let (runtime, clusters) = (crate::runtime()?, plan.clusters());
-    // With fewer, the two members that survive the leader would not watch all their clusters.
-    let files = 14_000 + 3 * clusters as u64;
-    if plan.backend == Backend::Kubernetes && testkit::process::raise_file_limit()? < files {
+    let (limit, files) = (testkit::process::raise_file_limit()?, files_needed(clusters, plan.members));
+    if plan.backend == Backend::Kubernetes && limit < files {
         println!("SKIPPED: {clusters} Kubernetes clusters need a hard limit of {files} open files (ulimit -Hn)\n");
         return Ok([calls_goal(0.0), not_ready_goal(0.0), memory_goal(clusters, 0.0)].map(Goal::skipped).into());
     }
@@ -56,12 +55,21 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     print_members(&group, "Peak memory MiB", peaks.iter().copied())?;
     println!("| Expired leases so far | {} |", expired_leases(&group)?);
     let (orphaned, takeover) = take_over(&mut group)?;
+    if plan.backend == Backend::Kubernetes && limit < files_needed(clusters, plan.members.saturating_sub(1)) {
+        println!("\nWith {limit} open files, the survivors poll all their clusters but watch only some.");
+    }
     goals.push(match plan.backend {
         Backend::Docker => Goal::at_most(format!("until a killed member's {orphaned} clusters are polled again"), takeover, 10.0, "s"),
         Backend::Kubernetes => memory_goal(clusters, peaks.into_iter().fold(0.0, f64::max)),
     });
     println!();
     Ok(goals)
+}
+
+/// Returns the open files per process with which all Kubernetes clusters are watched. A member sets five aside for each of its own, and
+/// this process has a connection for every cluster.
+fn files_needed(clusters: usize, members: u16) -> u64 {
+    3_000 + clusters.max(5 * clusters.div_ceil(members.max(1).into())) as u64
 }
 
 fn calls_goal(per_minute: f64) -> Goal {

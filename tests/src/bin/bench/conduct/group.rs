@@ -159,5 +159,7 @@ fn cloud_settings(cloud: &Cloud, directory: &Path) -> Result<Vec<String>> {
         // The default protects a real cloud, and would make creating the clusters take hours.
         ("requests_per_second", "10000".to_owned()),
     ];
-    Ok(keys.iter().map(|(key, value)| format!("drivers.openstack.{key}={value}")).chain(["drivers.docker.endpoint=".to_owned()]).collect())
+    // Watches get the file descriptors that the limit of clients' connections leaves.
+    let others = ["drivers.docker.endpoint=", "api.connections=1000", "api.connections_per_source=1000"].map(str::to_owned);
+    Ok(keys.iter().map(|(key, value)| format!("drivers.openstack.{key}={value}")).chain(others).collect())
 }
