@@ -30,7 +30,8 @@ impl Database {
     pub(crate) fn open(path: &Path, kind: Kind, open: Open, cache: &Cache, corruption: &Arc<Corruption>) -> Result<Self, Error> {
         let name: Arc<str> = format!("the database {}", path.display()).into();
         let options = options::database(kind, open == Open::Create);
-        let families = Family::ALL.map(|family| ColumnFamilyDescriptor::new(family.name(), options::family(kind, cache)));
+        let families = Family::ALL.iter().map(|family| Ok(ColumnFamilyDescriptor::new(family.name(), options::family(kind, cache)?)));
+        let families = families.collect::<Result<Vec<_>, _>>().map_err(|error| translate(&name, "configuring", &error))?;
         let db = match open {
             Open::ReadOnly => DB::open_cf_descriptors_read_only(&options, path, families, false),
             Open::Create | Open::Existing => DB::open_cf_descriptors(&options, path, families),

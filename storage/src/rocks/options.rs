@@ -45,7 +45,7 @@ pub(crate) fn database(kind: Kind, create: bool) -> Options {
 }
 
 /// Options of one family.
-pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
+pub(crate) fn family(kind: Kind, cache: &Cache) -> Result<Options, rocksdb::Error> {
     let mut options = Options::default();
     let mut table = BlockBasedOptions::default();
     match kind {
@@ -58,8 +58,10 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
             table.set_block_cache(&Cache::new_lru_cache(LOG_CACHE_BYTES));
         }
         Kind::State => {
-            // Upper levels are rewritten soon, so only the last one is worth compressing.
-            options.set_compression_type(DBCompressionType::None);
+            // Most new keys are near the last one of their table or index, so an insert starts its search there. This option has no setter.
+            options = options.get_options_from_string("memtable_insert_with_hint_prefix_extractor=capped:2")?;
+            // Level 0 is rewritten soon, so it is not worth compressing. The others must be alike, because their sizes are compared.
+            options.set_compression_per_level(&[DBCompressionType::None, DBCompressionType::Lz4]);
             options.set_bottommost_compression_type(DBCompressionType::Lz4);
             // Most lookups during apply are for absent keys, which the filter rules out without searching the memtable.
             options.set_memtable_prefix_bloom_ratio(0.05);
@@ -69,6 +71,12 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
             // Only size triggers a compaction. Operations delete so many index rows that a trigger on deletions would rewrite the whole
             // state after every flush.
             options.set_level_compaction_dynamic_level_bytes(true);
+            // Every flush spans all tables, so compacting level 0 rewrites the whole next level. By default that would be the whole state,
+            // up to a gigabyte of rows. These make it rare and small, and let deeper compactions skip the files of old objects.
+            options.set_level_zero_file_num_compaction_trigger(8);
+            options.set_max_bytes_for_level_base(128 << 20);
+            options.set_max_bytes_for_level_multiplier(4.0);
+            options.set_target_file_size_base(16 << 20);
             table.set_block_cache(cache);
             // Twice the default, which halves the indexes.
             table.set_block_size(8 << 10);
@@ -80,7 +88,7 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Options {
     }
     table.set_format_version(5);
     options.set_block_based_table_factory(&table);
-    options
+    Ok(options)
 }
 
 /// Options of a write.
