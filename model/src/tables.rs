@@ -55,11 +55,6 @@ pub mod table {
     pub const TEMPLATE: u8 = b't';
     /// Workloads by ID.
     pub const WORKLOAD: u8 = b'l';
-
-    /// Returns whether a table's rows are usually read one by one. Those of the others are scanned, or read only after a retry.
-    pub const fn is_read_by_key(table: u8) -> bool {
-        !matches!(table, INDEX | EVENT | ORIGIN | IDEMPOTENCY)
-    }
 }
 
 /// A fatal error: the store failed, or the log has an entry that this build cannot read. The member stops, because it can no longer follow

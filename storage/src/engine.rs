@@ -21,6 +21,9 @@ use crate::pending::{Flushed, Pending};
 
 pub use model::{Visit, VisitEach};
 
+/// Limits the row cache to 6 MiB.
+pub(crate) const CACHED_TABLE_BYTES: usize = 256 << 10;
+
 /// A column family. Variants may only be appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Family {
@@ -130,6 +133,11 @@ pub trait Engine: Send + Sync + 'static {
     /// Rewrites all files without their deleted rows. Needs as much free space as the remaining rows take.
     fn compact(&self) -> Pending<()> {
         Pending::ready(Ok(()))
+    }
+
+    /// Returns how many bytes of each table the state may cache above this engine.
+    fn cached_table_bytes(&self) -> usize {
+        CACHED_TABLE_BYTES
     }
 
     /// Returns the engine's statistics.

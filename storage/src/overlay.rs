@@ -71,6 +71,11 @@ impl Overlay {
         self.rows.iter().map(|(key, value)| (key.as_slice(), value.as_ref()))
     }
 
+    /// Like [`Self::rows`], without a copy.
+    pub(crate) fn into_rows(self) -> impl Iterator<Item = (Vec<u8>, Option<Bytes>)> {
+        self.rows.into_iter()
+    }
+
     /// Returns the number of changed keys.
     pub(crate) fn len(&self) -> usize {
         self.rows.len()

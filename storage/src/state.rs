@@ -73,7 +73,7 @@ impl Live {
         let membership = engine.get(Family::Meta, MEMBERSHIP)?;
         let metadata =
             Metadata { flushed: applied.clone(), applied, membership, commits: 0, shared: None, unflushed: ChangeCounts::default() };
-        Ok(Arc::new(Self { engine, cache: Arc::new(RowCache::new()), metadata: Mutex::new(metadata), in_use: Arc::new(()) }))
+        Ok(Arc::new(Self { engine, cache: Arc::default(), metadata: Mutex::new(metadata), in_use: Arc::new(()) }))
     }
 
     pub(crate) fn applied(&self) -> Option<Mark> {
@@ -158,9 +158,9 @@ impl State {
         if live.applied().is_some_and(|before| before.index > applied.index) {
             return Err(Error::Refused(format!("the state would go back to index {}", applied.index).into()));
         }
-        let mut batch = transaction.into_batch();
+        let mut batch = transaction.to_batch();
         let (all, deletions) = (batch.len(), batch.changes().filter(|change| matches!(change, Change::Delete { .. })).count());
-        live.cache.update(&batch, live.commits() + 1);
+        live.cache.update(&*live.engine, transaction.into_rows(), live.commits() + 1)?;
         batch.put(Family::Meta, APPLIED, &applied.encode());
         if let Some(membership) = &membership {
             batch.put(Family::Meta, MEMBERSHIP, membership);

@@ -35,7 +35,11 @@ impl Transaction {
         &self.live
     }
 
-    pub(crate) fn into_batch(self) -> Batch {
+    pub(crate) fn into_rows(self) -> impl Iterator<Item = (Vec<u8>, Option<Bytes>)> {
+        self.changes.into_rows()
+    }
+
+    pub(crate) fn to_batch(&self) -> Batch {
         let mut batch = Batch::with_capacity(self.changes.len() + 2, self.bytes + 256);
         for (key, value) in self.changes.rows() {
             match value {
@@ -54,14 +58,17 @@ impl View for Transaction {
             Lookup::Deleted => Ok(None),
             Lookup::Unchanged => match self.live.cache.get(key, self.commits) {
                 None => Ok(self.live.engine.get(Family::Rows, key)?),
-                cached => Ok(cached),
+                Some(cached) => Ok(cached),
             },
         }
     }
 
     fn scan(&self, range: KeyRange, visit: &mut dyn FnMut(&[u8], &[u8]) -> Visit) -> Result<(), Fault> {
         let range = Range { start: &range.start, end: Some(&range.end), reverse: range.reverse };
-        Ok(self.changes.scan(range, visit, |visit| self.live.engine.scan(Family::Rows, range, visit))?)
+        let Live { cache, engine, .. } = &*self.live;
+        Ok(self.changes.scan(range, visit, |visit| {
+            if cache.scan(range, self.commits, visit) { Ok(()) } else { engine.scan(Family::Rows, range, visit) }
+        })?)
     }
 }
 

@@ -59,22 +59,26 @@ impl View for StateView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         match self.cache.get(key, self.commits) {
             None => Ok(self.engine.get(Family::Rows, key)?),
-            cached => Ok(cached),
+            Some(cached) => Ok(cached),
         }
     }
 
     fn scan(&self, range: KeyRange, visit: &mut dyn FnMut(&[u8], &[u8]) -> Visit) -> Result<(), Fault> {
-        Ok(self.rows(Range { start: &range.start, end: Some(&range.end), reverse: range.reverse }, visit)?)
+        let range = Range { start: &range.start, end: Some(&range.end), reverse: range.reverse };
+        if self.cache.scan(range, self.commits, visit) { Ok(()) } else { Ok(self.rows(range, visit)?) }
     }
 
     fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Bytes>>, Fault> {
-        match keys.iter().map(|key| self.cache.get(key, self.commits).map(Some)).collect() {
+        match keys.iter().map(|key| self.cache.get(key, self.commits)).collect() {
             Some(all) => Ok(all),
             None => Ok(self.engine.get_many(Family::Rows, keys)?),
         }
     }
 
     fn scan_each(&self, prefixes: &[Vec<u8>], visit: &mut VisitEach<'_>) -> Result<(), Fault> {
-        Ok(self.engine.scan_each(Family::Rows, prefixes, visit)?)
+        match prefixes {
+            [only] => self.scan(KeyRange::prefix(only), &mut |key, value| visit(0, key, value)),
+            _ => Ok(self.engine.scan_each(Family::Rows, prefixes, visit)?),
+        }
     }
 }

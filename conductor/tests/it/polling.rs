@@ -48,6 +48,9 @@ async fn only_the_owner_polls_a_bay_and_rarely_when_idle() {
 async fn one_in_ten_unchanged_polls_scans_the_records() {
     let second = Duration::from_secs(1);
     let rig = Fixture::with(Settings { looks: (second, second), ..Settings::default() }).await;
+    // As in a large state, where most clusters are not cached.
+    rig.disk.set_cached_table_bytes(0);
+    let rig = rig.crash().await;
     for _ in 0..30 {
         rig.created_container(rig.bay().await).await;
     }

@@ -9,6 +9,7 @@ use crate::batch::Batch;
 use crate::counters::Counters;
 use crate::engine::{Durability, Engine, EngineView, Family, FileEntry, Range, Visitor};
 use crate::error::Error;
+use crate::lock::lock;
 use crate::pending::{Flushed, Pending};
 use crate::sim::table::{Rows, Table};
 use crate::sim::{File, World, dump};
@@ -153,6 +154,10 @@ impl Engine for SimEngine {
     }
 
     fn trim(&self) {}
+
+    fn cached_table_bytes(&self) -> usize {
+        lock(&self.world).cached_table_bytes
+    }
 
     fn counters(&self) -> Counters {
         self.with(|table| table.counters).unwrap_or_default()

@@ -49,6 +49,7 @@ pub(crate) struct World {
     pub(crate) faults: Faults,
     generation: u64,
     pub(crate) scans: u64,
+    pub(crate) cached_table_bytes: usize,
     pub(crate) tables: BTreeMap<String, Table>,
     pub(crate) files: BTreeMap<String, File>,
 }
@@ -64,7 +65,15 @@ impl SimDisk {
     /// Creates an empty disk without faults.
     pub fn new(seed: u64) -> Self {
         let rng = ChaCha8Rng::seed_from_u64(seed);
-        let world = World { rng, faults: Faults::default(), generation: 0, scans: 0, tables: BTreeMap::new(), files: BTreeMap::new() };
+        let world = World {
+            rng,
+            faults: Faults::default(),
+            generation: 0,
+            scans: 0,
+            cached_table_bytes: crate::engine::CACHED_TABLE_BYTES,
+            tables: BTreeMap::new(),
+            files: BTreeMap::new(),
+        };
         Self { world: Arc::new(Mutex::new(world)) }
     }
 
@@ -78,7 +87,12 @@ impl SimDisk {
         lock(&self.world).faults.clone()
     }
 
-    /// Returns the number of scans so far, for tests of an operation's cost.
+    /// Sets the size of each table in the row cache of states that are opened later, so that a small state can overflow it.
+    pub fn set_cached_table_bytes(&self, bytes: usize) {
+        lock(&self.world).cached_table_bytes = bytes;
+    }
+
+    /// Returns the number of scans that the row cache has not served, for tests of an operation's cost.
     pub fn scans(&self) -> u64 {
         lock(&self.world).scans
     }

@@ -9,5 +9,6 @@ mod engines;
 mod fixture;
 mod log;
 mod repair;
+mod row_cache;
 mod snapshot;
 mod state;

@@ -32,6 +32,8 @@ struct Incarnation {
 impl Slot {
     fn new(name: String, seed: u64) -> Self {
         let disk = SimDisk::new(seed);
+        // From 512 bytes to 64 KiB, so that a wrong read from the cache makes the members diverge.
+        disk.set_cached_table_bytes(512 << (seed % 8));
         disk.set_faults(Faults { delay: Duration::from_micros(200)..Duration::from_millis(6), ..Faults::default() });
         Self { name, disk, seed, life: Mutex::default() }
     }
