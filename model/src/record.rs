@@ -186,17 +186,11 @@ pub fn text_key(text: &str) -> Vec<u8> {
 
 pub(crate) fn index_rows<R: Record>(record: &R) -> Vec<Vec<u8>> {
     let key = record.key();
-    record
-        .indexes()
-        .into_iter()
-        .map(|(index, sort)| {
-            let mut row = Vec::with_capacity(2 + sort.len() + key.len());
-            row.extend_from_slice(&[table::INDEX, index as u8]);
-            row.extend_from_slice(&sort);
-            row.extend_from_slice(&key);
-            row
-        })
-        .collect()
+    record.indexes().iter().map(|entry| index_row(entry, &key)).collect()
+}
+
+fn index_row((index, sort): &(Index, Vec<u8>), key: &[u8]) -> Vec<u8> {
+    [&[table::INDEX, *index as u8], sort.as_slice(), key].concat()
 }
 
 /// Returns whether an index row holds the whole record.
@@ -224,22 +218,21 @@ pub fn put<R: Record>(tables: &mut (impl Tables + ?Sized), record: &R) -> Result
 
 /// Like [`put`], for a caller that has the previous version (`None` for a new record).
 pub fn replace<R: Record>(tables: &mut (impl Tables + ?Sized), previous: Option<&R>, record: &R) {
-    let (rows, covered, whole) = (index_rows(record), record.covered(), record.encode_to_vec());
-    let before = previous.map(index_rows).unwrap_or_default();
+    let (key, entries, covered, whole) = (record.key(), record.indexes(), record.covered(), record.encode_to_vec());
+    debug_assert!(previous.is_none_or(|previous| previous.key() == key), "a record keeps its key");
+    let before = previous.map(R::indexes).unwrap_or_default();
     let same = previous.is_some_and(|previous| previous.covered() == covered);
-    for row in &before {
-        if !rows.contains(row) {
-            tables.delete(row.clone());
+    for entry in before.iter().filter(|entry| !entries.contains(entry)) {
+        tables.delete(index_row(entry, &key));
+    }
+    for entry in &entries {
+        if R::CLUSTERED.contains(&entry.0) {
+            tables.put(index_row(entry, &key), whole.clone());
+        } else if !same || !before.contains(entry) {
+            tables.put(index_row(entry, &key), covered.clone());
         }
     }
-    for row in rows {
-        if clustered::<R>(&row) {
-            tables.put(row, whole.clone());
-        } else if !same || !before.contains(&row) {
-            tables.put(row, covered.clone());
-        }
-    }
-    tables.put(full_key(R::TABLE, &record.key()), whole);
+    tables.put(full_key(R::TABLE, &key), whole);
 }
 
 /// Returns whether there is a record under `key` of `R`'s table; reads no index and decodes nothing.
