@@ -17,7 +17,7 @@ use std::{
 };
 
 use model::{
-    MemberId,
+    Done, MemberId,
     command::{Assign, Assignment, Balance, Command},
     operation, ownership,
 };
@@ -274,7 +274,7 @@ async fn propose(shared: &Shared, leader: &LeaderTerm<'_>, plan: &Plan) -> Resul
         model::fault_point!("owner::assignment::after", Err(raft::Error::Timeout.into()));
         leader.in_doubt.store(false, Ordering::Relaxed);
         match assigned {
-            Ok(done) => count(shared, &proposed, done.revision).await?,
+            Ok(done) => count(shared, &proposed, &done).await?,
             Err(refusal) => tracing::warn!(%refusal.message, "assignments were refused"),
         }
     }
@@ -282,10 +282,10 @@ async fn propose(shared: &Shared, leader: &LeaderTerm<'_>, plan: &Plan) -> Resul
 }
 
 /// Counts an entry's moves by reason, except those that apply skipped as outdated.
-async fn count(shared: &Shared, proposed: &[Assignment], index: u64) -> Result<(), TaskError> {
-    let view = shared.view().await?;
+async fn count(shared: &Shared, proposed: &[Assignment], done: &Done) -> Result<(), TaskError> {
+    let (view, all_applied) = (shared.view().await?, usize::try_from(done.number) == Ok(proposed.len()));
     for assignment in proposed {
-        if ownership::query::is_current(&*view, assignment.cluster, index)? {
+        if all_applied || ownership::query::is_current(&*view, assignment.cluster, done.revision)? {
             shared.metrics.moved(assignment.reason());
         }
     }

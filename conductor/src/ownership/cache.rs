@@ -90,6 +90,15 @@ impl StateCache {
         if let Change::Cluster(id) | Change::Operation(_, id) = change {
             self.unweighed.insert(id);
         }
+        // A failover changes the owners of very many clusters. If a record has changed too, that has a notification of its own.
+        if let Change::Ownership(id) = change
+            && let Some(row) = ownership::query::of(view, id)?.filter(|row| row.owner().is_some())
+            && let Some(known) = self.clusters.remove(id)
+        {
+            self.clusters.insert(with_ownership(known, &row));
+            self.note_removal(id);
+            return Ok(true);
+        }
         match change {
             Change::Member(_) | Change::Version | Change::Balance => {
                 self.read_members(view)?;
@@ -115,7 +124,9 @@ impl StateCache {
 
     /// Whether the cache already has everything that a plan needs from a cluster's record.
     fn is_current(&self, cluster: &Cluster) -> bool {
-        self.clusters.get(cluster.id).is_some_and(|known| required_driver(cluster) == known.driver)
+        self.clusters.get(cluster.id).is_some_and(|known| {
+            required_driver(cluster) == known.driver && cluster.wanted.name == known.name && zone(cluster) == known.zone
+        })
     }
 
     /// Recomputes the work of the clusters that have changed.
@@ -194,17 +205,57 @@ fn required_driver(cluster: &Cluster) -> String {
     engine_id::join(&cluster.driver, engine_id::recorded(cluster).1)
 }
 
+fn zone(cluster: &Cluster) -> &str {
+    cluster.wanted.labels.get(ZONE).map_or("", String::as_str)
+}
+
 fn entry(cluster: &Cluster, row: Option<&Ownership>, work: u64) -> ClusterEntry {
-    ClusterEntry {
+    let unowned = ClusterEntry {
         cluster: cluster.id,
         name: cluster.wanted.name.clone(),
         driver: required_driver(cluster),
         work,
-        zone: cluster.wanted.labels.get(ZONE).cloned().unwrap_or_default(),
-        pin: row.and_then(Ownership::pinned),
-        epoch: row.map_or(0, |row| row.epoch),
-        owner: row.and_then(|row| row.owner().map(|member| (member, row.incarnation))),
-        reason: row.map_or(Reason::New, Ownership::reason),
+        zone: zone(cluster).to_owned(),
+        pin: None,
+        epoch: 0,
+        owner: None,
+        reason: Reason::New,
         wait: false,
+    };
+    match row {
+        Some(row) => with_ownership(unowned, row),
+        None => unowned,
+    }
+}
+
+fn with_ownership(entry: ClusterEntry, row: &Ownership) -> ClusterEntry {
+    let owner = row.owner().map(|member| (member, row.incarnation));
+    ClusterEntry { pin: row.pinned(), epoch: row.epoch, owner, reason: row.reason(), wait: false, ..entry }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::MemoryTables;
+
+    use super::*;
+
+    #[test]
+    fn following_each_change_equals_a_reload() {
+        let (mut tables, mut cache) = (MemoryTables::default(), StateCache::default());
+        let (mut cluster, id) = (Cluster::default(), ClusterId::default());
+        let mut check = |tables: &MemoryTables, change| {
+            let mut reloaded = StateCache::default();
+            reloaded.reload(tables).unwrap();
+            assert!(cache.follow(tables, change).unwrap());
+            assert_eq!((cache.clusters.get(id), cache.unowned()), (reloaded.clusters.get(id), reloaded.unowned()));
+        };
+        for (epoch, member, reason) in [(1, 1, Reason::New), (2, 0, Reason::Removed), (3, 2, Reason::Released)] {
+            cluster.wanted.labels.insert(ZONE.to_owned(), format!("zone-{epoch}"));
+            record::put(&mut tables, &cluster).unwrap();
+            check(&tables, Change::Cluster(id));
+            record::put(&mut tables, &Ownership { epoch, member, pin: member, reason: reason.into(), ..Ownership::default() }).unwrap();
+            check(&tables, Change::Ownership(id));
+        }
+        check(&MemoryTables::default(), Change::Ownership(id));
     }
 }

@@ -25,8 +25,8 @@ use crate::{
 
 /// The idle timeout of pooled connections. It spans consecutive requests but not polls, and is shorter than a proxy's.
 const IDLE: Duration = Duration::from_secs(2);
-/// Idle connections per engine.
-const MAX_IDLE: usize = 8;
+/// Idle connections per engine. Clusters that share an engine make their calls in bursts, and each connection beyond this is closed after one.
+const MAX_IDLE: usize = 32;
 /// The TCP keepalive time and user timeout.
 const TCP_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -46,8 +46,9 @@ fn assign_one(context: &mut Context<'_>, assignment: &Assignment) -> Result<bool
     let epoch = previous.as_ref().map_or(0, |previous| previous.epoch);
     // A second assignment of one cluster in one entry would share its epoch with the first.
     let overtaken = epoch != assignment.expected_epoch || epoch == context.index;
-    if member.incarnation != assignment.incarnation || overtaken || !record::exists::<Cluster>(context.tables, assignment.cluster.bytes())?
-    {
+    // An ownership row is deleted with its cluster, whose record is much larger and rarely cached during a failover.
+    let exists = previous.is_some() || record::exists::<Cluster>(context.tables, assignment.cluster.bytes())?;
+    if member.incarnation != assignment.incarnation || overtaken || !exists {
         return Ok(false);
     }
     let ownership = Ownership {
