@@ -22,6 +22,7 @@ use openraft::{
     },
 };
 use tokio::time::Instant;
+use tonic::{Status, Streaming};
 
 use crate::{
     addresses::Node,
@@ -145,6 +146,16 @@ impl Connection {
     }
 }
 
+/// Turns an end without any response into an error. A follower that refuses the first append ends its stream that way.
+///
+/// If that append held only a commit index, openraft would otherwise resume its last probe, however old. Once that probe's entries are
+/// purged, reading them stops the leader.
+fn at_least_one(responses: Streaming<Bytes>) -> impl Stream<Item = Result<Bytes, Status>> {
+    stream::once(responses.into_future()).flat_map(|(first, rest)| {
+        stream::iter([first.unwrap_or_else(|| Err(Status::aborted("the append stream ended without a response")))]).chain(rest)
+    })
+}
+
 /// Adds the leader's health to an append.
 fn with_health(shared: &Shared, request: AppendEntriesRequest<Types>) -> wire::AppendRequest {
     let mut request = wire::AppendRequest::from(request);
@@ -199,7 +210,7 @@ impl RaftNetworkV2<Types> for Connection {
                 .await
                 .map_err(|error| self.failed(RPCTypes::AppendEntries, error))?;
             let to = self.to;
-            let responses = responses.map(move |response| match response {
+            let responses = at_least_one(responses).map(move |response| match response {
                 Ok(bytes) => self.append_result(read("append response", bytes)?),
                 Err(status) => Err(NetworkError::from_string(format!("member {to}: {}: {}", status.code(), status.message())).into()),
             });

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::FutureExt;
 use model::MemberId;
 use raft::{Consistency, Loss, Settings, Unready};
 use storage::{Repair, SimDisk, Store};
@@ -103,6 +104,35 @@ async fn the_holder_of_lost_writes_keeps_them_and_alarms_every_member() {
         all_show(&cluster, alarm).await;
         recover(&mut cluster, 3).await;
         assert_has(&cluster, 3, &acknowledged, Consistency::Linearizable).await;
+    }
+}
+
+/// The holder ends the first stream that reaches it without a response. Some of the pauses make that a stream with only a commit index.
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_has_purged_its_log_survives_the_holders_refusal() {
+    for pause_ms in (0..600).step_by(37) {
+        let mut cluster = Simulated::of(3, Settings { keep_entries: 0, ..Settings::default() }).await;
+        roll_back(&mut cluster).await;
+        cluster.isolate(&[3]);
+        cluster.restart(1).await;
+        cluster.restart(2).await;
+        cluster.until(|cluster| cluster.handle(1).unready().is_none()).await;
+        cluster.write(1).await;
+        for id in [1, 2] {
+            cluster.handle(id).compact().await.unwrap();
+            cluster.until(|cluster| cluster.handle(id).status().purged > 0).await;
+        }
+        cluster.write(1).await;
+        sleep(Duration::from_millis(pause_ms)).await;
+        cluster.isolate(&[]);
+        sleep(A_WHILE / 2).await;
+        for (id, member) in &cluster.members {
+            assert_eq!(member.fatal().now_or_never(), None, "member {id} after a pause of {pause_ms} ms");
+        }
+        all_show(&cluster, Loss::Conflict(MemberId(3))).await;
+        for id in 1..=3 {
+            cluster.kill(id).await;
+        }
     }
 }
 
