@@ -121,6 +121,12 @@ pub trait Engine: Send + Sync {
     /// Returns the engine's version, health and nodes. Timeout: [`limit::LOOK`].
     async fn look(&self) -> Result<ObservedEngine, Error>;
 
+    /// Returns the result of a [`look`](Self::look) that has just succeeded, for any cluster at this endpoint. It makes no call, so it is
+    /// evidence of a cluster's health only together with a response for that cluster.
+    fn recent_look(&self) -> Option<ObservedEngine> {
+        None
+    }
+
     /// Returns a watch that has not connected yet, or `None` if the engine has no events.
     fn watch(&self) -> Option<Watch> {
         None

@@ -90,8 +90,6 @@ impl PollResult {
 pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64) -> Result<Option<PollResult>, TaskError> {
     let Some(provisioned) = cluster_view.provisioned() else { return Ok(None) };
     let before = shared.handle.read(Consistency::Stale, shared.deadline()).await?;
-    let bound = drivers::limit::LOOK + Duration::from_secs(1);
-    let late = || observe::timed_out(bound);
     let engine = match Box::pin(connect(shared, cluster_view, epoch, &provisioned)).await {
         Ok(engine) => engine,
         Err(error) => {
@@ -106,18 +104,32 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64)
             }));
         }
     };
-    let seen = timeout(bound, engine.look()).await.map_err(|_| late()).and_then(|seen| seen);
     // An engine supports containers or workloads, and refuses the other kind without a network call.
-    let (containers, workloads) = match &seen {
-        Ok(_) => (
-            timeout(bound, engine.containers(cluster_view.cluster.id)).await.map_err(|_| late()).and_then(|seen| seen).ok(),
-            timeout(bound, engine.workloads(cluster_view.cluster.id)).await.map_err(|_| late()).and_then(|seen| seen).ok(),
-        ),
-        Err(_) => (None, None),
-    };
+    let (seen, containers) = status_and_containers(&*engine, cluster_view.cluster.id).await;
+    let workloads = if seen.is_ok() { bounded(engine.workloads(cluster_view.cluster.id)).await.ok() } else { None };
     shared.metrics.polled(seen.is_ok());
-    let kept = if seen.is_ok() && needs_node_status(cluster_view) { provisioner_nodes(shared, cluster_view, bound).await } else { None };
+    let kept = if seen.is_ok() && needs_node_status(cluster_view) { provisioner_nodes(shared, cluster_view).await } else { None };
     Ok(Some(PollResult { engine: seen, asked: true, lists_all: engine.drains(), containers, workloads, kept, before }))
+}
+
+/// Limits a read, in case its driver misses its own timeout.
+async fn bounded<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    let bound = drivers::limit::LOOK + Duration::from_secs(1);
+    timeout(bound, call).await.map_err(|_| observe::timed_out(bound))?
+}
+
+/// A recent status saves a call, but only if the engine responds for this cluster too.
+async fn status_and_containers(engine: &dyn Engine, cluster: ClusterId) -> (Result<ObservedEngine, Error>, Option<Vec<ObservedContainer>>) {
+    if let Some(recent) = engine.recent_look() {
+        return match bounded(engine.containers(cluster)).await {
+            Ok(containers) => (Ok(recent), Some(containers)),
+            Err(_) => (bounded(engine.look()).await, None),
+        };
+    }
+    match bounded(engine.look()).await {
+        Ok(status) => (Ok(status), bounded(engine.containers(cluster)).await.ok()),
+        Err(error) => (Err(error), None),
+    }
 }
 
 /// Connects for a poll, after checking and if necessary recording the cluster's Docker Engine.
@@ -139,31 +151,23 @@ pub(crate) fn needs_node_status(cluster_view: &ClusterView) -> bool {
 }
 
 /// Lists the provisioner's nodes. On failure it returns `None`, and the recorded nodes are used.
-async fn provisioner_nodes(shared: &Shared, cluster_view: &ClusterView, bound: Duration) -> Option<Vec<ObservedNode>> {
+async fn provisioner_nodes(shared: &Shared, cluster_view: &ClusterView) -> Option<Vec<ObservedNode>> {
     let provisioner = shared.registry.provisioner(&cluster_view.desired).ok()?;
-    match timeout(bound, provisioner.nodes(&cluster_view.desired)).await {
-        Ok(Ok(kept)) => kept,
-        Ok(Err(error)) => {
-            tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the nodes");
-            None
-        }
-        Err(_) => None,
-    }
+    let nodes = bounded(provisioner.nodes(&cluster_view.desired)).await;
+    nodes.inspect_err(|error| tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the nodes")).ok()?
 }
 
 /// Asks the provisioner whether it can replace a master of this cluster.
 pub(crate) async fn replaces_masters(shared: &Shared, cluster_view: &ClusterView) -> Result<bool, Error> {
     let asked = async { shared.registry.provisioner(&cluster_view.desired)?.replaces_masters(&cluster_view.desired).await };
-    let bound = drivers::limit::LOOK + Duration::from_secs(1);
-    timeout(bound, asked).await.map_err(|_| observe::timed_out(bound))?
+    bounded(asked).await
 }
 
 /// Queries the provisioner before the first change under an epoch, and returns whether it responded. The next step adopts or removes any
 /// existing resources.
 pub(crate) async fn announce_epoch(shared: &Shared, cluster_view: &ClusterView) -> bool {
     let asked = async { shared.registry.provisioner(&cluster_view.desired)?.look(&cluster_view.desired).await };
-    let bound = drivers::limit::LOOK + Duration::from_secs(1);
-    let listed = timeout(bound, asked).await.map_err(|_| observe::timed_out(bound)).and_then(|listed| listed);
+    let listed = bounded(asked).await;
     match &listed {
         Ok(Some(found)) => {
             tracing::info!(cluster = %cluster_view.cluster.id, id = found.backend_id, made_under = found.epoch, "found resources created by a former owner")

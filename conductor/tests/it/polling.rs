@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conductor::Settings;
-use drivers::Error;
+use drivers::{Engine, Error};
 use model::{
     Command, View,
     cluster::{self, Health},
@@ -123,6 +123,23 @@ async fn one_lost_response_is_tolerated_and_silence_makes_health_unknown() {
     (0..4).for_each(|_| rig.outside.script("look", ScriptedFault::Fails(Error::Timeout("nothing for 10 s".to_owned()))));
     rig.until("unknown", |view| (health(view, bay).0 == Health::Unknown).then_some(())).await;
     assert_eq!(rig.read(|view| health(view, bay)).await.1, "no response: nothing for 10 s");
+    rig.until("healthy", |view| (health(view, bay).0 == Health::Healthy).then_some(())).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recent_status_saves_a_call_but_hides_no_failure() {
+    let rig = Fixture::new().await;
+    let bay = rig.bay().await;
+    let (id, healthy) = (rig.created_container(bay).await, rig.outside.look().await.unwrap());
+    rig.outside.world(|world| world.recent_look = Some(healthy));
+    let looks = rig.outside.count("look");
+    rig.outside.set_status(id, ContainerStatus::Paused);
+    sleep(Duration::from_secs(200)).await;
+    assert_eq!((rig.container(id).await.unwrap().status(), rig.outside.count("look")), (ContainerStatus::Paused, looks));
+
+    rig.outside.hang();
+    rig.until("unknown", |view| (health(view, bay).0 == Health::Unknown).then_some(())).await;
+    rig.outside.heal();
     rig.until("healthy", |view| (health(view, bay).0 == Health::Healthy).then_some(())).await;
 }
 

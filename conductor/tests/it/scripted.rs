@@ -99,6 +99,8 @@ pub(crate) struct World {
     hints: Option<broadcast::Sender<Hint>>,
     /// Whether each cluster has an event stream of its own, as with Kubernetes.
     pub(crate) separate_streams: bool,
+    /// The status that another cluster's poll has just received.
+    pub(crate) recent_look: Option<ObservedEngine>,
 }
 
 /// The scripted backend.
@@ -459,6 +461,9 @@ impl Engine for ScriptedBackend {
             })
         })
         .await
+    }
+    fn recent_look(&self) -> Option<ObservedEngine> {
+        self.world(|world| world.recent_look.clone())
     }
     async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
         self.call("containers", 0, move |world| Ok(world.containers.values().filter(|seen| seen.cluster == cluster).cloned().collect()))

@@ -9,14 +9,17 @@ use std::{
 
 use bollard::errors::Error as Failure;
 use http::uri::Authority;
+use tokio::time::Instant;
 use traces::{Kind, Span};
 
-use crate::{access::Access, caller, docker::transport, error::Error, limit};
+use crate::{access::Access, caller, docker::transport, error::Error, limit, observed::ObservedEngine};
 
 /// bollard's timeout in seconds; long enough that ours always fire first.
 const LIBRARY_LIMIT_S: u64 = 3600;
 /// Backoff after an overload response.
 const OVERLOAD_BACKOFF: Duration = Duration::from_secs(2);
+/// The time for which the engine's status is reused. Thousands of clusters may share an engine, and its status is the same for all.
+const STATUS_MAX_AGE: Duration = Duration::from_millis(250);
 
 /// Schemes for plain connections.
 const PLAIN: [&str; 2] = ["tcp://", "http://"];
@@ -29,6 +32,8 @@ pub struct Client {
     /// The TLS credentials; `None` for a plain connection.
     access: Option<Access>,
     cached: Mutex<Option<bollard::Docker>>,
+    /// The engine's last status, and when it was requested.
+    status: Mutex<Option<(ObservedEngine, Instant)>>,
 }
 
 impl fmt::Debug for Client {
@@ -51,7 +56,7 @@ impl Client {
     pub fn new(address: &str) -> Result<Self, Error> {
         let path = address.strip_prefix("unix://").is_some_and(|path| path.starts_with('/'));
         if path || authority(address, PLAIN).is_some() {
-            return Ok(Self { address: address.to_owned(), access: None, cached: Mutex::new(None) });
+            return Ok(Self { address: address.to_owned(), access: None, cached: Mutex::default(), status: Mutex::default() });
         }
         Err(Error::Refused(format!("invalid Docker Engine address {address:?}; expected unix:///path or tcp://host:port")))
     }
@@ -59,7 +64,7 @@ impl Client {
     /// Creates a TLS client for `tcp://host:port` or `https://host:port`. Fails if the address is invalid.
     pub fn secured(address: &str, access: Access) -> Result<Self, Error> {
         if authority(address, SECURED).is_some() {
-            return Ok(Self { address: address.to_owned(), access: Some(access), cached: Mutex::new(None) });
+            return Ok(Self { address: address.to_owned(), access: Some(access), cached: Mutex::default(), status: Mutex::default() });
         }
         Err(Error::Refused(format!("invalid Docker Engine TLS address {address:?}; expected tcp://host:port or https://host:port")))
     }
@@ -80,6 +85,16 @@ impl Client {
     pub async fn version(&self) -> Result<String, Error> {
         let ask = async { self.docker()?.version().await.map_err(|failure| Error::from(CallError::from(failure))) };
         Ok(with_timeout(limit::LOOK, "report its version", ask).await?.version.unwrap_or_default())
+    }
+
+    /// Records the result of a request for the engine's status; `None` if it failed.
+    pub(crate) fn record_status(&self, status: Option<ObservedEngine>, requested: Instant) {
+        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status.map(|status| (status, requested));
+    }
+
+    pub(crate) fn recent_status(&self) -> Option<ObservedEngine> {
+        let last = self.status.lock().unwrap_or_else(PoisonError::into_inner);
+        last.as_ref().filter(|(_, requested)| requested.elapsed() < STATUS_MAX_AGE).map(|(status, _)| status.clone())
     }
 
     /// Returns the host of the address, or the loopback address for a Unix socket.

@@ -9,6 +9,7 @@ use model::{
     id::{ClusterId, ContainerId},
     peer::session::SessionOpen,
 };
+use tokio::time::Instant;
 
 use crate::{
     access::Access,
@@ -63,7 +64,14 @@ impl Engine for DockerEngine {
             let reported = self.client.docker()?.info().await.map_err(|failure| Error::from(CallError::from(failure)))?;
             Ok(observe::engine(reported, Some(self.client.host())))
         };
-        with_timeout(limit::LOOK, "report its status", look).await
+        let requested = Instant::now();
+        let status = with_timeout(limit::LOOK, "report its status", look).await;
+        self.client.record_status(status.as_ref().ok().cloned(), requested);
+        status
+    }
+
+    fn recent_look(&self) -> Option<ObservedEngine> {
+        self.client.recent_status()
     }
 
     fn watch(&self) -> Option<Watch> {
@@ -191,6 +199,19 @@ impl Connector for DockerConnector {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_status_is_shared_briefly_and_not_after_a_failure() {
+        let client = Arc::new(Client::new("unix:///nonexistent/docker.sock").unwrap());
+        let [one, other] = [(); 2].map(|()| DockerEngine::new(Arc::clone(&client), None));
+        client.record_status(Some(ObservedEngine::default()), Instant::now());
+        assert!(one.recent_look().is_some());
+        tokio::time::advance(std::time::Duration::from_millis(250)).await;
+        assert!(one.recent_look().is_none());
+        client.record_status(Some(ObservedEngine::default()), Instant::now());
+        other.look().await.unwrap_err();
+        assert!(one.recent_look().is_none());
+    }
 
     #[test]
     fn clients_are_cached_per_endpoint_with_a_limit() {

@@ -133,7 +133,7 @@ impl Journal {
         }
         if !changes && let Some(caller) = caller {
             let polls = self.window.entry(Arc::clone(&caller.cluster)).or_default();
-            if verb == "info" && caller.operation.is_none() {
+            if verb == "container.list" && caller.operation.is_none() {
                 polls.polls.push(Poll { at, epoch: caller.epoch });
             }
             polls.members.insert(caller.member);

@@ -65,6 +65,8 @@ struct State {
     blinked: Option<BTreeSet<String>>,
     /// Unhealthy clusters, whose polls fail.
     ill: BTreeSet<String>,
+    /// The call that would complete each cluster's last poll: the list after a status, or the status after a failed list.
+    second_calls: BTreeSet<(String, &'static str)>,
     /// The number of health polls, and how many of them found a change.
     polls: (u64, u64),
 }
@@ -77,8 +79,13 @@ impl State {
 
     /// Returns whether this polls an unhealthy cluster. One poll in `flap` flips the health.
     fn reports_unhealthy(&mut self, ask: &BackendRequest, caller: &Caller, flap: u64) -> bool {
-        if ask.verb() != "info" || caller.operation.is_some() {
-            return false;
+        let other = match (ask.verb(), &caller.operation) {
+            ("info", None) => "container.list",
+            ("container.list", None) => "info",
+            _ => return false,
+        };
+        if self.second_calls.remove(&(caller.cluster.to_string(), ask.verb())) {
+            return self.ill.contains(&*caller.cluster);
         }
         self.polls.0 += 1;
         if flap > 0 && self.polls.0.is_multiple_of(flap) {
@@ -87,7 +94,11 @@ impl State {
                 self.ill.insert(caller.cluster.to_string());
             }
         }
-        self.ill.contains(&*caller.cluster)
+        let fails = self.ill.contains(&*caller.cluster);
+        if fails == (other == "info") {
+            self.second_calls.insert((caller.cluster.to_string(), other));
+        }
+        fails
     }
 }
 

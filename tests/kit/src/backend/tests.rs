@@ -104,3 +104,14 @@ async fn health_flips_every_n_polls() {
     assert_eq!(rig.call(Method::GET, "/info", 7, &[]).await.unwrap(), 200);
     assert_eq!(rig.backend.health_changes(), 2);
 }
+
+#[tokio::test]
+async fn the_calls_of_one_poll_count_once_in_either_order() {
+    let (rig, list) = (Rig::with(Script { flap: 2, ..Script::default() }).await, "/containers/json");
+    for (poll, status) in [(&["/info", list][..], 200), (&[list, "/info"], 500), (&["/info"], 500), (&[list], 200)] {
+        for path in poll {
+            assert_eq!(rig.call(Method::GET, path, 7, &[]).await.unwrap(), status, "{poll:?}");
+        }
+    }
+    assert_eq!(rig.backend.health_changes(), 2);
+}
