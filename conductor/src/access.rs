@@ -19,14 +19,17 @@ use crate::{
     cluster::decide::ROTATE,
     credentials::LIFETIME,
     placement,
-    reconcile::{cluster_view::ClusterView, next::done},
+    reconcile::{
+        cluster_view::{ClusterView, Scope},
+        next::done,
+    },
     shared::Shared,
 };
 
 impl Shared {
     /// Reads a [`ClusterView`] and adds the cluster's CAs and ledger if its driver uses them.
-    pub(crate) fn cluster_view(&self, view: &dyn View, id: ClusterId, asked: (bool, bool)) -> Result<Option<ClusterView>, Fault> {
-        ClusterView::read(view, id, asked)?.map(|cluster_view| self.with_authorities(view, cluster_view)).transpose()
+    pub(crate) fn cluster_view(&self, view: &dyn View, id: ClusterId, scope: Scope) -> Result<Option<ClusterView>, Fault> {
+        ClusterView::read(view, id, scope)?.map(|cluster_view| self.with_authorities(view, cluster_view)).transpose()
     }
 
     /// Like [`Self::cluster_view`], with [`ClusterView::read_endpoint`].

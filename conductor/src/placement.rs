@@ -14,7 +14,7 @@ use model::{
     member,
 };
 
-use crate::{error::TaskError, shared::Shared};
+use crate::{error::TaskError, reconcile::cluster_view::Scope, shared::Shared};
 
 /// The reason for a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ async fn read(shared: &Shared, id: ClusterId) -> Result<Cluster, Error> {
 /// The backend id of the cluster on this member's engine, if it exists there.
 async fn find(shared: &Shared, id: ClusterId) -> Result<Option<String>, Error> {
     let view = shared.view().await.map_err(unavailable)?;
-    let desired = shared.cluster_view(&*view, id, (false, false)).map_err(unavailable)?.ok_or_else(|| deleted(id))?.desired;
+    let desired = shared.cluster_view(&*view, id, Scope::Spec).map_err(unavailable)?.ok_or_else(|| deleted(id))?.desired;
     drop(view);
     Ok(shared.registry.provisioner(&desired)?.look(&desired).await?.map(|found| found.backend_id))
 }

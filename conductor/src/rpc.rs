@@ -33,7 +33,7 @@ use crate::{
     orphans,
     ownership::{grants::Grants, preview},
     reconcile::{
-        cluster_view::ClusterView,
+        cluster_view::{ClusterView, Scope},
         poll,
         worker_handle::{WorkerHandle, WorkerHandles},
     },
@@ -163,7 +163,7 @@ impl PeerService {
     }
 
     fn cluster_view(&self, view: &SharedView, cluster: ClusterId) -> Result<ClusterView, Refused> {
-        let cluster_view = self.shared.cluster_view(&**view, cluster, (false, false)).map_err(|fault| Refused::new(fault.to_string()))?;
+        let cluster_view = self.shared.cluster_view(&**view, cluster, Scope::Spec).map_err(|fault| Refused::new(fault.to_string()))?;
         cluster_view.ok_or_else(|| Refused::new(format!("cluster {cluster} not found")))
     }
 

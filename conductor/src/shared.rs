@@ -10,7 +10,7 @@ use model::{
     outcome::Class,
     ownership,
 };
-use raft::{Consistency, Handle, Write, handle::SharedView, platform::RandomSource};
+use raft::{Consistency, Handle, Reading, Write, handle::SharedView, platform::RandomSource};
 use tokio::time::Instant;
 use traces::{Kind, Span};
 
@@ -37,7 +37,12 @@ pub(crate) struct Shared {
 impl Shared {
     /// Returns the local state, which may be stale but includes this member's own writes.
     pub(crate) async fn view(&self) -> Result<SharedView, TaskError> {
-        Ok(self.handle.read(Consistency::Stale, self.deadline()).await?.view)
+        Ok(self.reading().await?.view)
+    }
+
+    /// Like [`Self::view`], with the log index.
+    pub(crate) async fn reading(&self) -> Result<Reading, TaskError> {
+        Ok(self.handle.read(Consistency::Stale, self.deadline()).await?)
     }
 
     /// Returns the state after a linearizable read.

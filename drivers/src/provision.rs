@@ -94,7 +94,7 @@ pub trait Provisioner: Send + Sync {
     }
 
     /// Restores the settings of an idle cluster that were changed in the backend, and describes each result. It creates and deletes no
-    /// node, and a late call is harmless. Timeout: [`limit::LOOK`](crate::limit::LOOK).
+    /// node, and a late call is harmless. The spec may lack its node groups. Timeout: [`limit::LOOK`](crate::limit::LOOK).
     async fn repair(&self, _cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
         Ok(Vec::new())
     }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use drivers::{DesiredCluster, Phase, Provisioned};
 use model::{
     View,
-    cluster::{self, Cluster},
+    cluster::{self, Cluster, Status},
     container::{self, Container},
     id::{ClusterId, ContainerId, WorkloadId},
     node::{self, Node},
@@ -18,6 +18,16 @@ use model::{
 
 use crate::reconcile::in_doubt;
 
+/// Selects the optional records of a [`ClusterView`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Scope {
+    /// The node groups, and no history.
+    Spec,
+    /// The node groups only if the iteration may pass them to the provisioner. The history if a caller awaits an operation (`waited`), or
+    /// if calls of earlier owners may be in doubt (`young`) and an operation other than a create is open.
+    Iteration { young: bool, waited: bool },
+}
+
 /// The records that a worker needs for one iteration.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClusterView {
@@ -25,7 +35,7 @@ pub(crate) struct ClusterView {
     pub(crate) desired: DesiredCluster,
     /// Open operations in the order in which they run.
     pub(crate) open: Vec<Operation>,
-    /// All retained operations, if needed; see [`Self::read`].
+    /// All retained operations, if needed; see [`Scope`].
     pub(crate) history: Vec<Operation>,
     /// The cluster's nodes, if a rollout is open or auto-healing is on.
     pub(crate) nodes: Vec<Node>,
@@ -33,14 +43,20 @@ pub(crate) struct ClusterView {
     pub(crate) containers: BTreeMap<ContainerId, Container>,
     /// Workloads with open operations.
     pub(crate) workloads: BTreeMap<WorkloadId, Workload>,
+    /// The log index of these records, if the reader has noted it.
+    pub(crate) index: Option<u64>,
 }
 
 impl ClusterView {
-    /// Reads the view; `None` if the cluster is gone. The history is read only if a caller awaits an operation (`waited`), or if calls of
-    /// earlier owners may be in doubt (`young`) and an operation other than a create is open.
-    pub(crate) fn read(view: &dyn View, id: ClusterId, (young, waited): (bool, bool)) -> Result<Option<Self>, Fault> {
-        let Some(Self { cluster, mut desired, .. }) = Self::read_endpoint(view, id)? else { return Ok(None) };
-        let (mut groups, open) = (nodegroup::queue::groups_in_effect(view, &cluster)?, operation::query::open(view, id)?);
+    /// Reads the view; `None` if the cluster is gone.
+    pub(crate) fn read(view: &dyn View, id: ClusterId, scope: Scope) -> Result<Option<Self>, Fault> {
+        let Some(mut cluster_view) = Self::read_endpoint(view, id)? else { return Ok(None) };
+        cluster_view.open = operation::query::open(view, id)?;
+        if matches!(scope, Scope::Iteration { waited: false, .. }) && cluster_view.needs_only_engine() {
+            return Ok(Some(cluster_view));
+        }
+        let Self { cluster, mut desired, open, .. } = cluster_view;
+        let mut groups = nodegroup::queue::groups_in_effect(view, &cluster)?;
         if let Some(target) = open.iter().find_map(|operation| operation.target.as_ref()) {
             let mut changed = cluster.clone();
             target.apply(&mut changed, &mut groups);
@@ -62,8 +78,20 @@ impl ClusterView {
         let minded = cluster::heal::policy(&cluster).is_some() || open.iter().any(|operation| operation.roll.is_some());
         let nodes = if minded { node::query::of_cluster(view, id)? } else { Vec::new() };
         let waits = open.iter().any(|operation| operation.kind() != Kind::ClusterCreate);
-        let history = if waited || (young && waits) { operation::query::of_cluster(view, id, usize::MAX)? } else { Vec::new() };
-        Ok(Some(Self { cluster, desired, open, history, nodes, containers, workloads }))
+        let needs_history = matches!(scope, Scope::Iteration { young, waited } if waited || (young && waits));
+        let history = if needs_history { operation::query::of_cluster(view, id, usize::MAX)? } else { Vec::new() };
+        Ok(Some(Self { cluster, desired, open, history, nodes, containers, workloads, index: None }))
+    }
+
+    fn needs_only_engine(&self) -> bool {
+        self.open.is_empty() && !self.needs_node_status() && self.provisioned().is_some()
+    }
+
+    /// Whether the recorded nodes do not suffice: a rollout or auto-healing needs to know which nodes are ready, or a failed change may
+    /// have added or removed some.
+    pub(crate) fn needs_node_status(&self) -> bool {
+        let failed = matches!(self.cluster.status(), Status::UpdateFailed | Status::RollbackFailed);
+        failed || cluster::heal::policy(&self.cluster).is_some() || self.open.iter().any(|operation| operation.roll.is_some())
     }
 
     /// Reads only the records that lead to the cluster's engine, without a scan. Node groups, nodes and operations stay empty.

@@ -20,7 +20,7 @@ use std::{
 use drivers::{DesiredCluster, Engine, Error, Mark, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload, Provisioned};
 use model::{
     Page,
-    cluster::{self, Cluster, Health, Status, brake, heal},
+    cluster::{self, Cluster, Health, brake},
     command::{ContainerObservation, Observation, WorkloadObservation},
     container::{self, Container, ContainerStatus, Wanted},
     id::{ClusterId, OperationId},
@@ -31,7 +31,7 @@ use model::{
     version::Gate,
     workload::{Workload, WorkloadStatus},
 };
-use raft::{Consistency, Reading, handle::SharedView};
+use raft::{Reading, handle::SharedView};
 use tokio::time::timeout;
 
 use crate::{
@@ -55,7 +55,7 @@ pub(crate) struct PollResult {
     lists_all: bool,
     containers: Option<Vec<ObservedContainer>>,
     workloads: Option<Vec<ObservedWorkload>>,
-    /// The provisioner's nodes, if [`needs_node_status`].
+    /// The provisioner's nodes, if [`ClusterView::needs_node_status`].
     kept: Option<Vec<ObservedNode>>,
     /// The state before the poll. Records changed later are newer than the poll.
     before: Reading,
@@ -89,7 +89,7 @@ impl PollResult {
 /// Polls the cluster; `None` if it has no endpoint yet.
 pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64) -> Result<Option<PollResult>, TaskError> {
     let Some(provisioned) = cluster_view.provisioned() else { return Ok(None) };
-    let before = shared.handle.read(Consistency::Stale, shared.deadline()).await?;
+    let before = shared.reading().await?;
     let engine = match Box::pin(connect(shared, cluster_view, epoch, &provisioned)).await {
         Ok(engine) => engine,
         Err(error) => {
@@ -108,7 +108,7 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64)
     let (seen, containers) = status_and_containers(&*engine, cluster_view.cluster.id).await;
     let workloads = if seen.is_ok() { bounded(engine.workloads(cluster_view.cluster.id)).await.ok() } else { None };
     shared.metrics.polled(seen.is_ok());
-    let kept = if seen.is_ok() && needs_node_status(cluster_view) { provisioner_nodes(shared, cluster_view).await } else { None };
+    let kept = if seen.is_ok() && cluster_view.needs_node_status() { provisioner_nodes(shared, cluster_view).await } else { None };
     Ok(Some(PollResult { engine: seen, asked: true, lists_all: engine.drains(), containers, workloads, kept, before }))
 }
 
@@ -141,13 +141,6 @@ async fn connect(shared: &Shared, cluster_view: &ClusterView, epoch: u64, provis
     }
     let engine_id = placement::verify(shared, cluster_view.cluster.id, epoch, Intent::Use).await?;
     shared.connect(&DesiredCluster { engine_id, ..desired.clone() }, provisioned).await
-}
-
-/// Whether the recorded nodes do not suffice: a rollout or auto-healing needs to know which nodes are ready, or a failed change may have
-/// added or removed some.
-pub(crate) fn needs_node_status(cluster_view: &ClusterView) -> bool {
-    let failed = matches!(cluster_view.cluster.status(), Status::UpdateFailed | Status::RollbackFailed);
-    failed || heal::policy(&cluster_view.cluster).is_some() || cluster_view.open.iter().any(|operation| operation.roll.is_some())
 }
 
 /// Lists the provisioner's nodes. On failure it returns `None`, and the recorded nodes are used.

@@ -2,14 +2,14 @@
 //!
 //! [`PollSchedule`] decides when, and [`poll`] makes the calls and compares their results with the records.
 
-use std::{sync::Arc, time::Duration};
+use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use model::{
     id::{ClusterId, OperationId},
     operation::{Kind, Operation, Subject},
     ownership::{self, Reason},
 };
-use raft::handle::SharedView;
+use raft::Reading;
 use tokio::time::Instant;
 
 use crate::{
@@ -162,14 +162,19 @@ impl Poller {
         }
         let caller = self.shared.caller(self.cluster, self.handle.epoch, "sweep");
         let suspects = caller.makes(poll::remove_orphans(&self.shared, cluster_view, self.handle.epoch, seen)).await?;
-        let view: SharedView = self.shared.view().await?;
-        let Some(cluster) = model::cluster::query::by_id(&*view, self.cluster)? else { return Ok(()) };
+        let Reading { view, index, .. } = self.shared.reading().await?;
+        let cluster = if cluster_view.index == Some(index) {
+            Some(Cow::Borrowed(&cluster_view.cluster))
+        } else {
+            model::cluster::query::by_id(&*view, self.cluster)?.map(Cow::Owned)
+        };
+        let Some(cluster) = cluster else { return Ok(()) };
         healer.down = poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none());
         let changes = poll::diff(&view, &cluster, self.handle.epoch, seen, &|subject| busy.is_some_and(|busy| busy(subject)))?;
         self.finish(if changes.is_some() { PollOutcome::Changed } else { unchanged });
         if let Some(changes) = changes {
             self.reports.submit(changes).await;
-        } else if baseline.is_none() && !suspects && busy.is_none() && !poll::needs_node_status(cluster_view) {
+        } else if baseline.is_none() && !suspects && busy.is_none() && !cluster_view.needs_node_status() {
             self.baseline = seen.digest().map(|digest| Baseline::new(&cluster_view.cluster, digest));
         }
         if seen.has_nodes() {

@@ -22,7 +22,7 @@ use model::{
     operation::{self, Failure, Kind, Operation, State, StepOutcome, Subject},
     peer::{Ended, Output},
 };
-use raft::handle::SharedView;
+use raft::{Reading, handle::SharedView};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep_until},
@@ -33,7 +33,7 @@ use crate::{
     cluster,
     error::TaskError,
     reconcile::{
-        cluster_view::ClusterView,
+        cluster_view::{ClusterView, Scope},
         healer::Healer,
         in_doubt,
         next::{Facts, Next, NodeWork, Plan},
@@ -250,14 +250,15 @@ impl Worker {
 
     /// Runs one iteration and returns when the next is due; `None` if the cluster is gone.
     async fn reconcile(&mut self, slot: Option<Slot>) -> Result<Option<Instant>, TaskError> {
-        let view = self.shared.view().await?;
+        let Reading { view, index, .. } = self.shared.reading().await?;
         if self.shared.epoch_in(&view, self.cluster)? != Some(self.handle.epoch) {
             return Err(TaskError::Stale);
         }
         if self.occupied(&view)? {
             return Ok(Some(self.poller.due()));
         }
-        let Some(cluster_view) = self.read_cluster(&view)? else { return Ok(None) };
+        let Some(mut cluster_view) = self.read_cluster(&view)? else { return Ok(None) };
+        cluster_view.index = Some(index);
         self.idle = cluster_view.open.is_empty();
         self.drop_overtaken(&cluster_view);
         self.prune(&cluster_view);
@@ -309,7 +310,7 @@ impl Worker {
         // Earlier owners' steps matter only while their calls may be in doubt.
         let young = self.began.elapsed() <= in_doubt::residual(Kind::ContainerStop, self.shared.settings.tail);
         let waited = !self.handle.awaited_operations().is_empty();
-        Ok(self.shared.cluster_view(&**view, self.cluster, (young, waited))?)
+        Ok(self.shared.cluster_view(&**view, self.cluster, Scope::Iteration { young, waited })?)
     }
 
     /// Whether the iteration can be skipped: a step of an open operation on the cluster itself is running, and no poll or output is wanted.

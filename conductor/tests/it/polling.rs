@@ -58,7 +58,7 @@ async fn one_in_ten_unchanged_polls_scans_the_records() {
     let (scans, polls) = (rig.disk.scans(), rig.metrics.counts().looks);
     sleep(60 * second).await;
     let (scans, polls) = (rig.disk.scans() - scans, rig.metrics.counts().looks - polls);
-    // A comparison takes about eight scans.
+    // A comparison takes about seven scans.
     assert!(polls > 1_500 && (polls / 2..polls * 3 / 2).contains(&scans), "{scans} scans for {polls} polls");
 }
 
