@@ -9,10 +9,6 @@ use crate::ownership::{
     plan::{Candidate, LeaseStatus},
 };
 
-/// The leader's weight shrinks by this many percent for each member beyond three, because it sends heartbeats and entries to all of them.
-/// With an equal share, it would be the first to fall behind with its polls.
-const LEADER_RELIEF: u64 = 3;
-
 /// The leader keeps at least this percentage of its weight.
 const LEADER_MIN: u64 = 50;
 
@@ -32,8 +28,10 @@ pub(crate) fn of(members: &BTreeMap<u64, Member>, grants: &Grants, leader: Membe
     members.values().map(candidate).collect()
 }
 
+/// The leader sends every entry to every member, and more members own more clusters that write. So its own work grows with the square of
+/// the group's size. With an equal share, it would be the first to fall behind with its polls.
 fn leader_weight(configured: u32, members: usize) -> u32 {
-    let relief = u64::try_from(members.saturating_sub(3)).unwrap_or(u64::MAX).saturating_mul(LEADER_RELIEF);
+    let relief = u64::try_from(members.saturating_sub(3)).unwrap_or(u64::MAX).saturating_pow(2).saturating_mul(3) / 2;
     let percent = 100_u64.saturating_sub(relief).max(LEADER_MIN);
     let weight = if configured == 0 { 100 } else { u64::from(configured) };
     u32::try_from((weight * percent + 50) / 100).unwrap_or(configured)
@@ -72,7 +70,7 @@ mod tests {
             let candidates = of(&(1..=40).map(member).collect(), &grants, MemberId(2));
             (candidates[0].weight, candidates[1].weight)
         };
-        assert_eq!([1, 3, 5, 9, 40].map(weights), [(200, 200), (200, 200), (200, 188), (200, 164), (200, 100)]);
+        assert_eq!([1, 3, 5, 7, 9, 40].map(weights), [(200, 200), (200, 200), (200, 188), (200, 152), (200, 100), (200, 100)]);
         assert_eq!([0, 1, u32::MAX].map(|configured| leader_weight(configured, 40)), [50, 1, 1 << 31]);
     }
 
