@@ -124,7 +124,8 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
         }
         if view.state == ServerState::Leader || !view.voter || !shared.store.repair.is_intact() || *core.peers.removal().removed().borrow()
         {
-            sleep(shared.settings.heartbeat).await;
+            // A leader that steps down starts no election within `min`.
+            sleep(if view.state == ServerState::Leader { min } else { shared.settings.heartbeat }).await;
             continue;
         }
         let failed = term.saturating_sub(*led_term.get_or_insert(term) + 1);

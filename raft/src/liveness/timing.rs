@@ -86,6 +86,11 @@ impl Timing {
         self.samples().waiting_since.map(|since| since.elapsed())
     }
 
+    /// The median of the last round trips.
+    pub(crate) fn usual_round_trip(&self) -> Duration {
+        self.samples().network.median()
+    }
+
     /// The greater of the round trip and the fsync time.
     pub(crate) fn latency(&self) -> Duration {
         let samples = self.samples();

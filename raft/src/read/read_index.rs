@@ -11,8 +11,8 @@
 //! A follower that requests a round sends its [`FollowerVote`], read after its own reads arrived. That counts as an acknowledgement, so
 //! with three voters no further request is needed.
 //!
-//! The voters of the last quorum are asked first, and the others only after [`HEDGE`]. An unresponsive voter has at most `MAX_IN_FLIGHT`
-//! requests outstanding.
+//! The voters of the last quorum are asked first, and the others only if those are late. An unresponsive voter has at most
+//! `MAX_IN_FLIGHT` requests outstanding.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -33,8 +33,9 @@ use crate::{
     types::{Types, Vote},
 };
 
-/// Delay before the remaining voters are asked too.
-const HEDGE: Duration = Duration::from_millis(2);
+/// The remaining voters are asked too after three usual round trips, within these bounds.
+const HEDGE_MIN: Duration = Duration::from_millis(2);
+const HEDGE_MAX: Duration = Duration::from_millis(10);
 
 /// The vote of the member that requests a round.
 #[derive(Clone, Copy, Debug)]
@@ -122,7 +123,8 @@ async fn confirmed(core: &MemberCore, claim: &LeaderClaim, mut acks: BTreeSet<u6
     let (first, others): (Vec<_>, Vec<_>) = unasked.partition(|(voter, _)| last_quorum.contains(voter));
     let (sender, mut responses) = mpsc::channel(claim.others.len().max(1));
     first.into_iter().for_each(|voter| ask(core, claim.vote, voter.clone(), deadline, sender.clone()));
-    if majority(&claim.voters, &last_quorum) && await_quorum(claim, &mut acks, &mut responses, Instant::now() + HEDGE).await {
+    let hedge = (core.shared.liveness.timing.usual_round_trip() * 3).clamp(HEDGE_MIN, HEDGE_MAX);
+    if majority(&claim.voters, &last_quorum) && await_quorum(claim, &mut acks, &mut responses, Instant::now() + hedge).await {
         return true;
     }
     others.into_iter().for_each(|voter| ask(core, claim.vote, voter.clone(), deadline, sender.clone()));

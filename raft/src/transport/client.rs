@@ -62,6 +62,17 @@ pub(crate) enum Purpose {
     General,
 }
 
+impl Purpose {
+    /// Returns the silence after which a connection is pinged.
+    const fn ping_interval(self) -> Duration {
+        Duration::from_millis(match self {
+            Self::Log | Self::Heartbeat | Self::Snapshot => 500,
+            // Longer than the interval of `liveness::uplink`, whose responses then make pings of the leader unnecessary.
+            Self::Read | Self::General => 650,
+        })
+    }
+}
+
 /// A transport error.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum CallError {
@@ -170,9 +181,10 @@ impl Peers {
             .map_err(|error| CallError::Failed(error.to_string()))?
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20)
-            .http2_keep_alive_interval(Duration::from_millis(500))
+            .http2_keep_alive_interval(purpose.ping_interval())
             .keep_alive_timeout(Duration::from_secs(1))
-            .keep_alive_while_idle(true);
+            // Every pair of members has idle connections. Only those for votes must be known to work before they are used.
+            .keep_alive_while_idle(purpose == Purpose::Log);
         let target = self.target(member, address);
         // A connection's tasks run on the runtime that uses it, regardless of which caller opens it.
         let executor = if purpose == Purpose::Read { &self.platform.rest } else { &self.platform.raft };
