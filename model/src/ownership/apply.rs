@@ -3,6 +3,8 @@
 //! Every report of an owner passes [`ensure_current`] in the entry that records it, so a former owner cannot change the state, however late
 //! its report arrives.
 
+use std::collections::BTreeSet;
+
 use crate::{
     Change,
     cluster::Cluster,
@@ -10,7 +12,7 @@ use crate::{
     context::{Abort, CommandResult, Context, Rejection, refuse},
     event::EventDraft,
     id::{ClusterId, MemberId},
-    member::Member,
+    member::{self, Member},
     message::Message,
     outcome::{Class, Done},
     ownership::{Ownership, Reason, query},
@@ -30,8 +32,10 @@ pub(crate) fn ensure_current(view: &(impl View + ?Sized), cluster: ClusterId, ep
 pub(crate) fn assign(context: &mut Context<'_>, command: &Assign) -> CommandResult {
     let mut number = 0;
     let overtaken = command.term != 0 && command.term != context.term;
+    let running: BTreeSet<(u64, u64)> =
+        member::query::all(context.tables)?.iter().map(|member| (member.number, member.incarnation)).collect();
     for assignment in command.assignments.iter().filter(|_| !overtaken) {
-        if assign_one(context, assignment)? {
+        if running.contains(&(assignment.member, assignment.incarnation)) && assign_one(context, assignment)? {
             number += 1;
         }
     }
@@ -39,16 +43,13 @@ pub(crate) fn assign(context: &mut Context<'_>, command: &Assign) -> CommandResu
 }
 
 fn assign_one(context: &mut Context<'_>, assignment: &Assignment) -> Result<bool, Fault> {
-    let Some(member) = record::get::<Member>(context.tables, &assignment.member.to_be_bytes())? else {
-        return Ok(false);
-    };
     let previous = query::of(context.tables, assignment.cluster)?;
     let epoch = previous.as_ref().map_or(0, |previous| previous.epoch);
     // A second assignment of one cluster in one entry would share its epoch with the first.
     let overtaken = epoch != assignment.expected_epoch || epoch == context.index;
     // An ownership row is deleted with its cluster, whose record is much larger and rarely cached during a failover.
     let exists = previous.is_some() || record::exists::<Cluster>(context.tables, assignment.cluster.bytes())?;
-    if member.incarnation != assignment.incarnation || overtaken || !exists {
+    if overtaken || !exists {
         return Ok(false);
     }
     let ownership = Ownership {
