@@ -37,6 +37,7 @@ use crate::{
         grants::Grants,
         handover::Handovers,
         plan::{Candidate, Goal, LeaseStatus, Plan},
+        successors::Successors,
     },
     shared::Shared,
 };
@@ -106,8 +107,13 @@ async fn term(shared: &Shared, leader: &LeaderTerm<'_>) {
 
 async fn run_loop(shared: &Shared, leader: &LeaderTerm<'_>) -> Result<(), TaskError> {
     let mut changes = shared.handle.changes();
-    let mut balancer =
-        Balancer { cache: StateCache::default(), handovers: Handovers::default(), balanced: Instant::now(), balancing: None };
+    let mut balancer = Balancer {
+        cache: StateCache::default(),
+        handovers: Handovers::default(),
+        successors: Successors::default(),
+        balanced: Instant::now(),
+        balancing: None,
+    };
     balancer.cache.reload(&*shared.fresh_view().await?)?;
     loop {
         balancer.plan_and_apply(shared, leader).await?;
@@ -121,6 +127,7 @@ async fn run_loop(shared: &Shared, leader: &LeaderTerm<'_>) -> Result<(), TaskEr
 struct Balancer {
     cache: StateCache,
     handovers: Handovers,
+    successors: Successors,
     /// Time of the last balance check.
     balanced: Instant,
     /// The goal of the balancing in progress.
@@ -186,7 +193,10 @@ impl Balancer {
         let mut candidates = candidates::of(&self.cache.members, leader.grants, shared.member());
         prefer_key_holders(&mut candidates, &self.cache.members, shared.registry.securing());
         let patience = shared.settings.lease + shared.settings.margin;
-        let mut plan = self.cache.entries(patience).plan(&candidates, goal);
+        let clusters = self.cache.entries(patience);
+        let mut plan = clusters.plan(&candidates, goal);
+        self.successors.prefer(&mut plan, &candidates);
+        self.successors.update(shared, leader.grants, clusters, &candidates, &plan);
         // A silent member's future load is unknown, so balancing cannot be declared complete.
         let silent = candidates.iter().any(|candidate| candidate.lease_status == LeaseStatus::Silent);
         if goal >= Goal::Bounded && !plan.balances() && !plan.recovers() && !silent {

@@ -9,7 +9,8 @@
 //! checks on every report and fencing backends check on every call. `tests/lease-model` explores the protocol exhaustively and names the
 //! bugs that break it; each has a comment at the line that prevents it.
 //!
-//! Reading order: `plan`, `grants`, `lease`, `renew`, `cluster_index`, `cluster_counts`, `cache`, `candidates`, `handover`, `balancer`, `preview`, `stale_health`.
+//! Reading order: `plan`, `grants`, `lease`, `renew`, `cluster_index`, `cluster_counts`, `cache`, `candidates`, `handover`,
+//! `successors`, `balancer`, `preview`, `stale_health`.
 
 pub mod plan;
 
@@ -28,6 +29,8 @@ pub(crate) mod cache;
 pub(crate) mod candidates;
 
 pub(crate) mod handover;
+
+pub(crate) mod successors;
 
 pub(crate) mod balancer;
 

@@ -6,14 +6,14 @@
 //! *One worker per cluster* and epoch (`worker`). The `supervisor` starts it on assignment, and stops and awaits it when the assignment
 //! ends. Operations on different containers run concurrently, those on one container in order.
 //!
-//! *Only the owner polls* a cluster (`poller`), at an adaptive interval (`poll_schedule`). Engine events (`watches`) bring a poll forward
-//! but never replace one.
+//! *The owner polls* a cluster (`poller`), at an adaptive interval (`poll_schedule`). Engine events (`watches`) bring a poll forward
+//! but never replace one. Another member polls only when it is about to inherit the cluster (`standby`).
 //!
 //! *A step* (`step`) records its intent, checks the lease, calls the backend and records the outcome, all under the epoch. A later owner
 //! continues from the recorded intent.
 //!
-//! Reading order: `next`, `in_doubt`, `retry`, `poll_schedule`, `cluster_view`, `step`, `worker`, `poller`, `poll`, `baseline`, `healer`,
-//! `repairer`, `report`, `startup_throttle`, `poll_limiter`, `watches`, `supervisor`.
+//! Reading order: `next`, `in_doubt`, `retry`, `poll_schedule`, `cluster_view`, `step`, `worker`, `poller`, `poll`, `diff`, `sweep`,
+//! `baseline`, `healer`, `repairer`, `report`, `startup_throttle`, `poll_limiter`, `watches`, `standby`, `supervisor`.
 
 pub mod next;
 
@@ -39,6 +39,10 @@ pub(crate) mod poller;
 
 pub(crate) mod poll;
 
+pub(crate) mod diff;
+
+pub(crate) mod sweep;
+
 pub(crate) mod baseline;
 
 pub(crate) mod healer;
@@ -52,5 +56,7 @@ pub(crate) mod startup_throttle;
 pub(crate) mod poll_limiter;
 
 pub(crate) mod watches;
+
+pub(crate) mod standby;
 
 pub(crate) mod supervisor;

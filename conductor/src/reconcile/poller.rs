@@ -1,6 +1,6 @@
 //! Polls one cluster for its worker, and keeps the state between polls.
 //!
-//! [`PollSchedule`] decides when, and [`poll`] makes the calls and compares their results with the records.
+//! [`PollSchedule`] decides when, [`poll`] makes the calls, and [`diff`] compares their results with the records.
 
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
@@ -17,11 +17,14 @@ use crate::{
     reconcile::{
         baseline::Baseline,
         cluster_view::ClusterView,
+        diff,
         healer::Healer,
         poll,
         poll_schedule::{PollOutcome, PollSchedule},
         repairer::Repairer,
         report::Reports,
+        standby::CleanPoll,
+        sweep,
         watches::{Watches, Watching},
         worker_handle::WorkerHandle,
     },
@@ -30,6 +33,9 @@ use crate::{
 
 /// Polls triggered by simultaneous events are spread over this many milliseconds.
 const SPREAD_MS: u64 = 500;
+
+/// The longest time between a standby poll and the owner's first. Engine events before the assignment reach no worker.
+const AFTER_STANDBY: Duration = Duration::from_secs(10);
 
 /// Whether `operation` replaces a master and has not touched it yet.
 pub(crate) fn is_pending_master_replacement(operation: &Operation) -> bool {
@@ -90,6 +96,12 @@ impl Poller {
         self.baseline = None;
     }
 
+    /// Takes over the watch of a standby poll. Returns the time until which an idle cluster needs no other poll.
+    pub(crate) fn adopt(&mut self, standby: CleanPoll) -> Instant {
+        self.watching = standby.watching;
+        standby.began + self.shared.jittered(self.shared.settings.looks.0.min(AFTER_STANDBY))
+    }
+
     pub(crate) fn stop_watching(&mut self) {
         self.watching = None;
     }
@@ -129,10 +141,15 @@ impl Poller {
         }
         let caller = |step| self.shared.caller(self.cluster, self.handle.epoch, step);
         let began = Instant::now();
-        let seen = if deleting { None } else { caller("look").makes(poll::run(&self.shared, cluster_view, self.handle.epoch)).await? };
+        let seen =
+            if deleting { None } else { caller("look").makes(poll::run(&self.shared, cluster_view, Some(self.handle.epoch))).await? };
         self.schedule.responded(began, Instant::now());
         // After the poll, so that a new watch finds its connection open instead of racing it with further handshakes.
-        self.watching = poll::engine(&self.shared, cluster_view).await.ok().and_then(|engine| self.watches.watch(engine));
+        let engine = match &seen {
+            Some(seen) => seen.connection.clone(),
+            None => poll::engine(&self.shared, cluster_view).await.ok(),
+        };
+        self.watching = engine.and_then(|engine| self.watches.watch(engine));
         model::fault_point!("look::cluster::after", Err(raft::Error::Timeout.into()));
         let Some(seen) = seen else { return Ok(false) };
         if !self.schedule.accepts(seen.timed_out()) {
@@ -161,7 +178,7 @@ impl Poller {
             return Ok(());
         }
         let caller = self.shared.caller(self.cluster, self.handle.epoch, "sweep");
-        let suspects = caller.makes(poll::remove_orphans(&self.shared, cluster_view, self.handle.epoch, seen)).await?;
+        let suspects = caller.makes(sweep::remove_orphans(&self.shared, cluster_view, self.handle.epoch, seen)).await?;
         let Reading { view, index, .. } = self.shared.reading().await?;
         let cluster = if cluster_view.index == Some(index) {
             Some(Cow::Borrowed(&cluster_view.cluster))
@@ -170,7 +187,7 @@ impl Poller {
         };
         let Some(cluster) = cluster else { return Ok(()) };
         healer.down = poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none());
-        let changes = poll::diff(&view, &cluster, self.handle.epoch, seen, &|subject| busy.is_some_and(|busy| busy(subject)))?;
+        let changes = diff::between(&view, &cluster, self.handle.epoch, seen, &|subject| busy.is_some_and(|busy| busy(subject)))?;
         self.finish(if changes.is_some() { PollOutcome::Changed } else { unchanged });
         if let Some(changes) = changes {
             self.reports.submit(changes).await;

@@ -133,6 +133,7 @@ pub(crate) struct Group {
     pub(crate) ways: Routes,
     pub(crate) clock: Arc<Clock>,
     template: TemplateId,
+    settings: Settings,
 }
 
 impl Group {
@@ -142,21 +143,26 @@ impl Group {
 
     /// Starts the group with event sinks.
     pub(crate) async fn listened(receiver: Receiver) -> Self {
-        Self::with(receiver, BTreeMap::new()).await
+        Self::with(receiver, BTreeMap::new(), Settings::default()).await
+    }
+
+    pub(crate) async fn with_settings(settings: Settings) -> Self {
+        Self::with(Receiver::default(), BTreeMap::new(), settings).await
     }
 
     /// With one backend for each member.
     pub(crate) async fn with_backends(backends: [&ScriptedBackend; 3]) -> Self {
-        Self::with(Receiver::default(), (1..).zip(backends.map(ScriptedBackend::clone)).collect()).await
+        Self::with(Receiver::default(), (1..).zip(backends.map(ScriptedBackend::clone)).collect(), Settings::default()).await
     }
 
-    async fn with(receiver: Receiver, separate: BTreeMap<u64, ScriptedBackend>) -> Self {
+    async fn with(receiver: Receiver, separate: BTreeMap<u64, ScriptedBackend>, settings: Settings) -> Self {
         #[cfg(feature = "faults")]
         model::planted::arm().unwrap();
         let mut group = Self {
             receiver,
             outside: ScriptedBackend::default(),
             separate,
+            settings,
             wires: Arc::default(),
             rng: Arc::default(),
             members: BTreeMap::new(),
@@ -203,7 +209,7 @@ impl Group {
         let (registry, keyring) = (backend.registry(), backend.world(|world| world.cloud.as_ref().map(|cloud| cloud.keyring.clone())));
         registry.refresh_engine_ids().await;
         let drivers = registry.names().into_iter().filter(|name| name.starts_with("local") || name == "openstack").collect();
-        let conductor = Conductor::new(handle.clone(), registry, Settings { keyring, ..Settings::default() }, self.rng.clone());
+        let conductor = Conductor::new(handle.clone(), registry, Settings { keyring, ..self.settings.clone() }, self.rng.clone());
         let conductor = conductor.with_sinks(self.receiver.sinks(number));
         handle.serve(self.ways.under(conductor.answers()));
         let (stop, tunnels) = (CancellationToken::new(), conductor.tunnels());

@@ -23,6 +23,7 @@ mod rolling;
 mod scripted;
 mod secured;
 mod stacks;
+mod standby;
 mod trusts;
 mod tunnels;
 mod volumes;

@@ -1,0 +1,146 @@
+//! Compares a poll with the cluster's records.
+
+use drivers::{ObservedContainer, ObservedNode, ObservedWorkload};
+use model::{
+    Page,
+    cluster::{self, Cluster, Health, brake},
+    command::{ContainerObservation, Observation, WorkloadObservation},
+    container::{self, Container, ContainerStatus, Wanted},
+    node::{self, Node},
+    operation::{self, Subject},
+    version::Gate,
+    workload::{Workload, WorkloadStatus},
+};
+use raft::handle::SharedView;
+
+use crate::{
+    cluster::observe,
+    error::TaskError,
+    reconcile::{cluster_view, poll::PollResult},
+    workload,
+};
+
+/// Returns the differences between a poll and the current records. `busy` subjects are skipped, because their steps report them.
+pub(crate) fn between(
+    view: &SharedView,
+    cluster: &Cluster,
+    epoch: u64,
+    seen: &PollResult,
+    busy: &dyn Fn(Subject) -> bool,
+) -> Result<Option<Observation>, TaskError> {
+    let mut observation = Observation { cluster: cluster.id, epoch, ..Observation::default() };
+    let open = operation::query::open(&**view, cluster.id)?;
+    let acted: Vec<_> = open.iter().map(operation::Operation::subject).collect();
+    let idle = |subject| !busy(subject) && !acted.contains(&subject);
+    if let Some(containers) = &seen.containers {
+        let has_details = Gate::ContainerDetails.is_open(model::meta::cluster_version(&**view)?);
+        for record in container::query::of_cluster(&**view, cluster.id, &Page::ALL)? {
+            if record.revision <= seen.before.index && idle(Subject::Container(record.id)) {
+                observation.containers.extend(container_diff(&record, containers, has_details));
+            }
+        }
+    }
+    if let Some(workloads) = &seen.workloads {
+        for record in model::workload::query::all_of(&**view, cluster.id)? {
+            if record.revision <= seen.before.index && idle(Subject::Workload(record.id)) {
+                observation.workloads.extend(workload_diff(&record, workloads));
+            }
+        }
+    }
+    // An open operation reports the cluster's status when it ends, but a rollout needs node readiness meanwhile.
+    let rolls = open.iter().any(|operation| operation.roll.is_some());
+    if cluster.operation.is_none() || rolls {
+        cluster_diff(view, cluster, seen, &mut observation)?;
+        observation.observed = observation.observed.filter(|_| cluster.operation.is_none());
+    }
+    let still = observation.containers.is_empty() && observation.workloads.is_empty();
+    let nothing = observation.observed.is_none() && still && !observation.nodes_seen;
+    Ok((!nothing).then_some(observation))
+}
+
+/// `has_details` tells whether apply stores exit codes and the state of serving. If not, they would differ at every poll.
+fn container_diff(record: &Container, seen: &[ObservedContainer], has_details: bool) -> Option<ContainerObservation> {
+    let Some(seen) = seen.iter().find(|seen| seen.id == record.id) else {
+        let gone = record.engine_id.is_some() && record.status() != ContainerStatus::Error && record.wanted() != Wanted::Deleted;
+        return gone.then(|| ContainerObservation {
+            id: record.id,
+            status: ContainerStatus::Error.into(),
+            reason: Some("the container no longer exists on the engine".to_owned()),
+            ..ContainerObservation::default()
+        });
+    };
+    let observation = workload::act::container_observation(seen);
+    if has_details && (record.exit_code, &record.serving) != (observation.exit_code, &observation.serving) {
+        return Some(observation);
+    }
+    let same =
+        record.status == observation.status && record.engine_id == observation.engine_id && record.status_reason == observation.reason;
+    // Keep a failed operation's reason until the status changes.
+    let keeps_reason = record.status == observation.status && record.engine_id == observation.engine_id && observation.reason.is_none();
+    (!same && !keeps_reason).then_some(observation)
+}
+
+fn workload_diff(record: &Workload, seen: &[ObservedWorkload]) -> Option<WorkloadObservation> {
+    let Some(seen) = seen.iter().find(|seen| seen.id == record.id) else {
+        let gone = record.engine_id.is_some() && record.status() != WorkloadStatus::Failed && !record.leaving;
+        return gone.then(|| WorkloadObservation {
+            id: record.id,
+            status: WorkloadStatus::Failed.into(),
+            reason: Some(format!("the {} no longer exists on the engine", record.spec.kind().noun())),
+            ..WorkloadObservation::default()
+        });
+    };
+    let now = workload::act::workload_observation(seen);
+    let before = WorkloadObservation {
+        id: record.id,
+        status: record.status,
+        // Keep a failed operation's reason until there is a new one or the status changes.
+        reason: if now.reason.is_none() && record.status == now.status { None } else { record.status_reason.clone() },
+        engine_id: record.engine_id.clone(),
+        host: record.host.clone(),
+        address: record.address.clone(),
+        replicas: record.replicas,
+        ready: record.ready,
+    };
+    (now != before).then_some(now)
+}
+
+fn cluster_diff(view: &SharedView, cluster: &Cluster, seen: &PollResult, observation: &mut Observation) -> Result<(), TaskError> {
+    let before = cluster.observed.clone().unwrap_or_default();
+    let observed = match (&seen.engine, cluster_view::provisioned(cluster)) {
+        (Ok(engine), Some(provisioned)) => {
+            let nodes = node::query::of_cluster(&**view, cluster.id)?;
+            let mut records = observe::to_records(cluster.id, &provisioned, (engine.clone(), seen.lists_all), machines(&nodes, seen));
+            if let Some(brake) = brake::plan(&**view, cluster, &nodes)?.brake {
+                records.observed.health_reason.insert(brake::HEALTH_KEY.to_owned(), brake.to_string());
+                records.observed.set_health(Health::Unhealthy);
+            }
+            let same = nodes.len() == records.nodes.len() && records.nodes.iter().all(|node| nodes.iter().any(|old| alike(old, node)));
+            if !same {
+                observation.nodes = records.nodes;
+                observation.nodes_seen = true;
+            }
+            Some(records.observed)
+        }
+        (Err(error), _) => observe::after_error(cluster, error, seen.connection.is_some() && !seen.timed_out()),
+        (Ok(_), None) => None,
+    };
+    observation.observed = observed.filter(|observed| {
+        let health = if observed.health.is_none() { before.health } else { observed.health };
+        let reason = if observed.health.is_none() { &before.health_reason } else { &observed.health_reason };
+        cluster::Observed { at_ms: before.at_ms, health, health_reason: reason.clone(), ..observed.clone() } != before
+    });
+    Ok(())
+}
+
+/// Returns the nodes in groups, from the provisioner if it was queried and otherwise from the records.
+fn machines(nodes: &[Node], seen: &PollResult) -> Option<Vec<ObservedNode>> {
+    let recorded = || nodes.iter().map(observe::from_record).collect::<Option<Vec<_>>>().filter(|kept| !kept.is_empty());
+    seen.kept.clone().or_else(recorded)
+}
+
+fn alike(old: &Node, new: &Node) -> bool {
+    let shown = |node: &Node| (node.id, node.name.clone(), node.address.clone(), node.image_id.clone());
+    let kept = |node: &Node| (node.external_id.clone(), node.group.clone(), node.master, node.not_ready);
+    shown(old) == shown(new) && kept(old) == kept(new)
+}
