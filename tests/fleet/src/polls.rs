@@ -1,7 +1,7 @@
 //! Notes when each cluster is polled, and by which member.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     sync::Mutex,
     time::{Duration, Instant},
 };
@@ -23,6 +23,8 @@ struct Polled {
 #[derive(Debug, Default)]
 struct State {
     polled: HashMap<String, Polled>,
+    /// The clusters whose last poll was a standby poll.
+    without_epoch: HashSet<String>,
     polls: u64,
     moves: u64,
 }
@@ -42,7 +44,15 @@ impl Polls {
     /// Notes a request that every poll makes once, unless its headers show that it belongs to an operation.
     pub(crate) fn record<'a>(&self, header: impl Fn(&str) -> &'a str) {
         if header("jeroboam-operation").is_empty() {
-            lock(&self.0).poll(header("jeroboam-cluster"), header("jeroboam-member").parse().unwrap_or(0), Instant::now());
+            let (mut state, cluster) = (lock(&self.0), header("jeroboam-cluster"));
+            // The owner's first poll may overtake a standby poll.
+            let member = header("jeroboam-member").parse().unwrap_or(0);
+            if header("jeroboam-epoch") != "0" {
+                state.without_epoch.remove(cluster);
+            } else if state.polled.get(cluster).is_none_or(|last| last.member != member) {
+                state.without_epoch.insert(cluster.to_owned());
+            }
+            state.poll(cluster, member, Instant::now());
         }
     }
 
@@ -54,6 +64,11 @@ impl Polls {
     /// Returns the number of clusters whose last poll came from this member.
     pub fn polled_by(&self, member: u64) -> usize {
         lock(&self.0).polled.values().filter(|polled| polled.member == member).count()
+    }
+
+    /// Returns the number of clusters that no owner has polled since their standby poll.
+    pub fn polled_without_epoch(&self) -> usize {
+        lock(&self.0).without_epoch.len()
     }
 
     /// Starts counting anew.

@@ -82,7 +82,7 @@ pub(crate) struct Capacity {
 /// Fits on two cores.
 impl Default for Capacity {
     fn default() -> Self {
-        Self { backend: Backend::Kubernetes, members: vec![3, 5, 9], quota: 10 }
+        Self { backend: Backend::Kubernetes, members: vec![3, 9], quota: 10 }
     }
 }
 

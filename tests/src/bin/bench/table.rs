@@ -32,9 +32,16 @@ pub(crate) struct Row {
     pub ours: Measured,
 }
 
+impl Row {
+    /// Returns Jeroboam's rate as a multiple of etcd's.
+    pub(crate) fn ratio(&self) -> f64 {
+        self.ours.rate / self.etcd.rate.max(1.0)
+    }
+}
+
 /// Returns the acknowledged creates of each system, etcd first.
-pub(crate) fn created(rows: &[Row]) -> [u64; 2] {
-    let creates = rows.iter().filter(|row| row.kind != Kind::Read);
+pub(crate) fn created<'a>(rows: impl Iterator<Item = &'a Row>) -> [u64; 2] {
+    let creates = rows.filter(|row| row.kind != Kind::Read);
     creates.fold([0, 0], |[etcd, ours], row| [etcd + row.etcd.requests, ours + row.ours.requests])
 }
 
@@ -55,7 +62,7 @@ pub(crate) fn markdown(rows: &[Row], seconds: u32, etcd_version: &str) -> String
             row.connections,
             etcd.rate,
             ours.rate,
-            ours.rate / etcd.rate.max(1.0),
+            row.ratio(),
             etcd.p50,
             ours.p50,
             etcd.p99,

@@ -21,6 +21,8 @@ use crate::{
 
 /// The numbers of requests in flight at which the throughput goals apply.
 const MANY: [u32; 2] = [64, 256];
+/// Each load that has a goal runs this often, and the round with the median ratio counts. The host's speed changes within seconds.
+const ROUNDS: usize = 3;
 /// Both systems idle this long before their memory is read.
 const IDLE: Duration = Duration::from_secs(5);
 
@@ -36,8 +38,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Vec<Goal>> {
 
     let plain = arguments.connections.iter().map(|connections| (Kind::Create, *connections));
     let keyed = arguments.connections.iter().filter(|connections| MANY.contains(connections)).map(|many| (Kind::KeyedCreate, *many));
-    let mut rows = plain.chain(keyed).map(|load| compare(&peers, load, arguments.seconds)).collect::<Result<Vec<_>>>()?;
-    for (peer, expected) in peers.iter().zip(table::created(&rows)) {
+    let mut rounds = plain.chain(keyed).map(|load| compare(&peers, load, arguments.seconds)).collect::<Result<Vec<_>>>()?;
+    for (peer, expected) in peers.iter().zip(table::created(rounds.iter().flatten())) {
         let found = peer.count()?;
         eprintln!("bench: {} acknowledged {expected} creates and holds {found} objects", peer.name());
         if found < expected {
@@ -45,8 +47,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Vec<Goal>> {
         }
     }
     for &connections in arguments.connections.iter().filter(|_| !arguments.only_creates) {
-        rows.push(compare(&peers, (Kind::Read, connections), arguments.seconds)?);
+        rounds.push(compare(&peers, (Kind::Read, connections), arguments.seconds)?);
     }
+    let rows = Vec::from_iter(rounds.into_iter().map(median));
     println!(
         "{}\nIdle memory of three members: {etcd_idle} / {ours_idle} MiB.\n",
         table::markdown(&rows, arguments.seconds, &etcd.version()?)
@@ -57,8 +60,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Vec<Goal>> {
     Ok(rows.iter().filter_map(goal).chain([idle]).collect())
 }
 
-/// Puts the same load on both systems, one after the other.
-fn compare([etcd, ours]: &[&dyn Peer; 2], (kind, connections): (Kind, u32), seconds: u32) -> Result<Row> {
+/// Puts the same load on both systems, in turns.
+fn compare([etcd, ours]: &[&dyn Peer; 2], (kind, connections): (Kind, u32), seconds: u32) -> Result<Vec<Row>> {
     let run = |peer: &dyn Peer| {
         eprintln!("bench: {}, {connections} in flight, {} …", kind.name(), peer.name());
         let call = if kind == Kind::Read { peer.read()? } else { peer.create(kind == Kind::KeyedCreate) };
@@ -67,10 +70,20 @@ fn compare([etcd, ours]: &[&dyn Peer; 2], (kind, connections): (Kind, u32), seco
         endpoints.rotate_left(peer.leader()? + 1);
         measure::run(&measure::load(endpoints, call, connections, seconds), &pids, || measure::settle(&pids))
     };
-    stall::repeat(|| Ok(Row { kind, connections, etcd: run(*etcd)?, ours: run(*ours)? }))
+    let rounds = if connections == 1 && kind == Kind::Create || MANY.contains(&connections) { ROUNDS } else { 1 };
+    (0..rounds).map(|_| stall::repeat(|| Ok(Row { kind, connections, etcd: run(*etcd)?, ours: run(*ours)? }))).collect()
 }
 
-fn goal(Row { kind, connections, etcd, ours }: &Row) -> Option<Goal> {
+/// Returns the round with the median ratio, and logs the ratios of all.
+fn median(mut rounds: Vec<Row>) -> Row {
+    rounds.sort_by(|one, other| one.ratio().total_cmp(&other.ratio()));
+    let ratios = Vec::from_iter(rounds.iter().map(Row::ratio));
+    let row = rounds.swap_remove(rounds.len() / 2);
+    eprintln!("bench: {}, {} in flight: the rounds' ratios are {ratios:.2?}", row.kind.name(), row.connections);
+    row
+}
+
+fn goal(row @ Row { kind, connections, etcd, ours }: &Row) -> Option<Goal> {
     if (*kind, *connections) == (Kind::Create, 1) {
         return Some(Goal::at_most("one client's create, p50", ours.p50 / etcd.p50, 1.0, "× etcd"));
     }
@@ -80,7 +93,7 @@ fn goal(Row { kind, connections, etcd, ours }: &Row) -> Option<Goal> {
         Kind::Read => 2.5,
     };
     let measure = format!("{}, {connections} in flight", kind.name());
-    MANY.contains(connections).then(|| Goal::at_least(measure, ours.rate / etcd.rate.max(1.0), multiple, "× etcd"))
+    MANY.contains(connections).then(|| Goal::at_least(measure, row.ratio(), multiple, "× etcd"))
 }
 
 fn plot(rows: &[Row], kind: Kind, title: &'static str) -> Plot {

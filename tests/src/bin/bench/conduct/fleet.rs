@@ -53,13 +53,15 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     }
     let peaks = pids.iter().map(|pid| Ok((usage::resident(*pid)?.1 >> 20) as f64)).collect::<Result<Vec<_>>>()?;
     print_members(&group, "Peak memory MiB", peaks.iter().copied())?;
-    println!("| Expired leases so far | {} |", expired_leases(&group)?);
+    println!("| Expired leases so far | {} |", total(&group.members.endpoints(), "jeroboam_ownership_lease_expirations_total")?);
     let (orphaned, takeover) = take_over(&mut group)?;
     if plan.backend == Backend::Kubernetes && limit < files_needed(clusters, plan.members.saturating_sub(1)) {
         println!("\nWith {limit} open files, the survivors poll all their clusters but watch only some.");
     }
     goals.push(match plan.backend {
-        Backend::Docker => Goal::at_most(format!("until a killed member's {orphaned} clusters are polled again"), takeover, 10.0, "s"),
+        Backend::Docker => {
+            Goal::at_most(format!("until a killed member's {orphaned} clusters are polled and owned again"), takeover, 10.0, "s")
+        }
         Backend::Kubernetes => memory_goal(clusters, peaks.into_iter().fold(0.0, f64::max)),
     });
     println!();
@@ -98,7 +100,7 @@ fn change(runtime: &Runtime, group: &mut Group) -> Result<Goal> {
     Ok(not_ready_goal(longest.as_secs_f64()))
 }
 
-/// Kills the leader. Returns the number of its clusters, and the seconds until other members have polled them.
+/// Kills the leader. Returns the number of its clusters, and the seconds until other members own them and have polled them.
 fn take_over(group: &mut Group) -> Result<(usize, f64)> {
     let leader = group.members.leader()?;
     let (number, began) = (leader as u64 + 1, Instant::now());
@@ -106,8 +108,16 @@ fn take_over(group: &mut Group) -> Result<(usize, f64)> {
     group.polls().begin_window();
     group.members.kill(leader)?;
     wait_until("the leader's clusters are polled again", 10 * INTERVAL, || group.polls().polled_by(number) == 0)?;
+    println!("| `kill -9` of the leader, until others have polled its {orphaned} clusters | {:.1?} |", began.elapsed());
+    // Standby polls come before the assignments.
+    let mut others = group.members.endpoints();
+    others.remove(leader);
+    let owned = || total(&others, "jeroboam_ownership_owned_clusters").is_ok_and(|owned| owned == group.clusters.len() as u64);
+    wait_until("every cluster has a worker", 10 * INTERVAL, owned)?;
     let seconds = began.elapsed().as_secs_f64();
-    println!("| `kill -9` of the leader, until others have polled its {orphaned} clusters | {seconds:.1} s |");
+    println!("| Until they also own all of them | {seconds:.1} s |");
+    wait_until("the new owners have polled", 10 * INTERVAL, || group.polls().polled_without_epoch() == 0)?;
+    println!("| Until they have polled all of them as owners | {:.1?} |", began.elapsed());
     println!("| Changes of owner meanwhile | {} |", group.polls().window(INTERVAL).moves);
     let survivors = group.members.pids().into_iter().enumerate().filter(|(member, _)| *member != leader);
     let peaks = survivors.map(|(_, pid)| Ok(usage::resident(pid)?.1 >> 20)).collect::<Result<Vec<_>>>()?;
@@ -127,11 +137,12 @@ fn print_members(group: &Group, measure: &str, values: impl Iterator<Item = f64>
     Ok(())
 }
 
-fn expired_leases(group: &Group) -> Result<u64> {
+/// Sums a metric over these members.
+fn total(endpoints: &[String], metric: &str) -> Result<u64> {
     let of_member = |endpoint: &String| -> Result<u64> {
         let metrics = jeroboam::get(&format!("http://{endpoint}/metrics"))?;
-        let value = metrics.lines().find_map(|line| line.strip_prefix("jeroboam_ownership_lease_expirations_total "));
-        Ok(value.ok_or("a member reports no lease expirations")?.parse()?)
+        let value = metrics.lines().find_map(|line| line.strip_prefix(metric)?.strip_prefix(' '));
+        Ok(value.ok_or_else(|| format!("{endpoint} lacks the metric {metric}"))?.parse()?)
     };
-    group.members.endpoints().iter().map(of_member).sum()
+    endpoints.iter().map(of_member).sum()
 }
