@@ -1,10 +1,11 @@
 //! The capacity of Raft groups of several sizes, with the same CPU quota for every member.
 //!
 //! A group's capacity is the largest number of clusters at which 99% of them get every poll on time. Clusters are added, with the quota
-//! lifted, until that fails twice in a row.
+//! lifted, for as long as that holds in one of two attempts.
 //!
 //! The work that a virtual machine gets done per second of CPU time changes by tens of percent within minutes. Each group therefore runs
-//! at the same time as a group of the base size, with as many clusters per member, and is compared only with that one.
+//! at the same time as a group of the base size, and is compared only with that one. A group that has failed keeps trying while the
+//! other still grows. Otherwise only that one would gain when the host becomes faster.
 
 use std::{io::ErrorKind, time::Duration};
 
@@ -91,24 +92,24 @@ pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
     Ok(pairs.iter().map(goal).collect())
 }
 
-/// Adds clusters to both groups until both have failed. A group that has failed keeps running, so that the host's load stays the same.
+/// Adds clusters to each group that keeps up, until neither does in the same step.
 fn climb(runtime: &Runtime, groups: &mut [Group; 2], quotas: &Quotas, plan: &Capacity) -> Result<[Passed; 2]> {
     let (percent, first) = (plan.quota, if plan.backend == Backend::Docker { 200 } else { 20 });
-    let (mut each, mut climbing, mut passed) = (first, vec![0, 1], [None, None]);
+    let (mut each, mut passed) = ([first; 2], [None, None]);
     for _ in 0..STEPS_MAX {
         quotas.set(None)?;
-        for &side in &climbing {
-            groups[side].grow(runtime, each * groups[side].members.size())?;
+        for (group, each) in groups.iter_mut().zip(each) {
+            group.grow(runtime, each * group.members.size())?;
         }
         quotas.set(Some(percent))?;
-        let (mut busiest, mut late) = (0.0_f64, climbing.clone());
+        let (mut busiest, mut late) = (0.0_f64, vec![0, 1]);
         for _ in 0..2 {
             let observed = stall::repeat(|| {
                 // A gap that began during the creates or a stall would count otherwise.
                 crate::pause(groups[0].gap_limit());
                 Group::observe(runtime, groups, 3, Activity::Changing)
             })?;
-            for (side, observed) in observed.into_iter().enumerate().filter(|(side, _)| climbing.contains(side)) {
+            for (side, observed) in observed.into_iter().enumerate() {
                 let (group, used) = (&groups[side], observed.cores.iter().copied().fold(0.0, f64::max) * 100.0 / f64::from(percent));
                 let (members, clusters, on_time) = (group.members.size(), group.clusters.len(), observed.window.on_time);
                 eprintln!("bench: {members} members, {clusters} clusters: {on_time} on time, {:.0}% of the quota", used * 100.0);
@@ -122,14 +123,15 @@ fn climb(runtime: &Runtime, groups: &mut [Group; 2], quotas: &Quotas, plan: &Cap
                 break;
             }
         }
-        climbing.retain(|side| !late.contains(side));
-        if climbing.is_empty() {
+        if late.len() == groups.len() {
             let [Some(base), Some(other)] = passed else {
                 return Err(format!("a group does not keep up with {first} clusters per member; raise --quota").into());
             };
             return Ok([base, other]);
         }
-        each += (each * step_percent(busiest)).div_ceil(100);
+        for (_, each) in each.iter_mut().enumerate().filter(|(side, _)| !late.contains(side)) {
+            *each += (*each * step_percent(busiest)).div_ceil(100);
+        }
     }
     Err("the quota has no effect".into())
 }
