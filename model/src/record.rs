@@ -199,7 +199,7 @@ pub(crate) fn clustered<R: Record>(row: &[u8]) -> bool {
 }
 
 /// Decodes a stored record.
-pub fn decode<R: Record>(key: &[u8], value: &[u8]) -> Result<R, Fault> {
+pub fn decode<R: Message + Default>(key: &[u8], value: &[u8]) -> Result<R, Fault> {
     R::decode(value).map_err(|error| Fault::Record { key: format!("{:?}", bytes::Bytes::copy_from_slice(key)), reason: error.to_string() })
 }
 

@@ -137,6 +137,7 @@ impl Record for Event {
     fn key(&self) -> Vec<u8> {
         [self.index.to_be_bytes().as_slice(), &self.part.to_be_bytes()].concat()
     }
+    // `retention::EventKeys` must have every field that is used here.
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
         match self.cluster {
             Some(cluster) => vec![(Index::EventByCluster, cluster.bytes().to_vec())],

@@ -10,6 +10,7 @@ use crate::{
     command::EventsKeep,
     context::{CommandResult, Context, done, refuse},
     event::{Event, EventDraft},
+    id::ClusterId,
     message::Message,
     meta::Meta,
     outcome::Class,
@@ -73,15 +74,26 @@ pub(crate) fn enforce(context: &mut Context<'_>) -> Result<(), Fault> {
     }
 }
 
+/// The fields of an [`Event`] from which the keys of its rows follow. Decoding its texts would cost more than dropping it.
+#[derive(prost::Message)]
+struct EventKeys {
+    #[prost(uint64, tag = "1")]
+    index: u64,
+    #[prost(uint32, tag = "2")]
+    part: u32,
+    #[prost(message, optional, tag = "6")]
+    cluster: Option<ClusterId>,
+}
+
 /// Drops about `surplus` of the oldest events, up to log index `until`, and returns the new floor.
 fn remove(context: &mut Context<'_>, surplus: u64, until: u64) -> Result<u64, Fault> {
     let surplus = surplus.min(PORTION * PORTIONS);
-    let mut oldest: Vec<Event> = Vec::new();
+    let mut oldest: Vec<EventKeys> = Vec::new();
     let mut fault = None;
     let mut range = KeyRange::prefix(&[table::EVENT]);
     range.start = full_key(table::EVENT, &context.meta.event_floor.to_be_bytes());
     context.tables.scan(range, &mut |key, value| {
-        let event = match record::decode::<Event>(key, value) {
+        let event = match record::decode::<EventKeys>(key, value) {
             Ok(event) => event,
             Err(error) => {
                 fault = Some(error);
@@ -100,7 +112,7 @@ fn remove(context: &mut Context<'_>, surplus: u64, until: u64) -> Result<u64, Fa
         return Err(fault);
     }
     for event in &oldest {
-        record::delete(context.tables, event);
+        record::delete(context.tables, &Event { index: event.index, part: event.part, cluster: event.cluster, ..Event::default() });
         context.meta.event_floor = context.meta.event_floor.max(event.index);
         context.meta.events = context.meta.events.saturating_sub(1);
     }

@@ -64,17 +64,18 @@ pub(crate) fn family(kind: Kind, cache: &Cache) -> Result<Options, rocksdb::Erro
             options.set_compression_per_level(&[DBCompressionType::None, DBCompressionType::Lz4]);
             options.set_bottommost_compression_type(DBCompressionType::Lz4);
             // Most lookups during apply are for absent keys, which the filter rules out without searching the memtable.
-            options.set_memtable_prefix_bloom_ratio(0.05);
+            options.set_memtable_prefix_bloom_ratio(0.025);
             options.set_memtable_whole_key_filtering(true);
-            options.set_write_buffer_size(16 << 20);
-            options.set_max_write_buffer_number(4);
+            // Half this size would double the number of compactions.
+            options.set_write_buffer_size(32 << 20);
+            options.set_max_write_buffer_number(3);
             // Only size triggers a compaction. Operations delete so many index rows that a trigger on deletions would rewrite the whole
             // state after every flush.
             options.set_level_compaction_dynamic_level_bytes(true);
-            // Every flush spans all tables, so compacting level 0 rewrites the whole next level. By default that would be the whole state,
-            // up to a gigabyte of rows. These make it rare and small, and let deeper compactions skip the files of old objects.
+            // Every flush spans all tables, so compacting level 0 rewrites the whole next level. These make that rare, and let deeper
+            // compactions skip the files of old objects. Level 0 is also compacted when it reaches the base size.
             options.set_level_zero_file_num_compaction_trigger(8);
-            options.set_max_bytes_for_level_base(128 << 20);
+            options.set_max_bytes_for_level_base(256 << 20);
             options.set_max_bytes_for_level_multiplier(4.0);
             options.set_target_file_size_base(16 << 20);
             table.set_block_cache(cache);

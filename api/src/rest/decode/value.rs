@@ -12,8 +12,8 @@ use super::fields::shortened;
 /// The deepest nesting of objects and lists.
 pub(crate) const DEPTH_MAX: usize = 64;
 
-/// From this many keys on, duplicates are detected with a set instead of a linear search.
-const FEW_KEYS: usize = 16;
+/// From this many keys on, duplicates are detected with a set instead of a linear search. A template with all its fields has fewer.
+const FEW_KEYS: usize = 48;
 
 /// A JSON value.
 #[derive(Clone, Debug, PartialEq)]
@@ -122,7 +122,8 @@ impl<'de> Visitor<'de> for Depth {
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
         let depth = self.deeper()?;
-        let mut object = Object::new();
+        // Only the body itself gets room in advance, because it may hold very many empty objects.
+        let mut object = Object::with_capacity(if self.0 == DEPTH_MAX { FEW_KEYS / 2 } else { 0 });
         let mut many: Option<HashSet<String>> = None;
         while let Some(key) = entries.next_key::<String>()? {
             checked(&key)?;
@@ -171,9 +172,11 @@ mod tests {
             assert!(Value::parse(text.as_bytes()).is_err(), "{text}");
         }
         assert!(Value::parse(b"\"\xff\"").is_err());
-        let many: String = (0..40).map(|n| format!("\"k{n}\":1,")).collect();
-        assert!(Value::parse(format!("{{{many}\"k3\":2}}").as_bytes()).is_err());
-        assert!(Value::parse(format!("{{{many}\"k40\":2}}").as_bytes()).is_ok());
+        for count in FEW_KEYS - 1..FEW_KEYS + 3 {
+            let many: String = (0..count).map(|n| format!("\"k{n}\":1,")).collect();
+            assert!(Value::parse(format!("{{{many}\"k3\":2}}").as_bytes()).is_err());
+            assert!(Value::parse(format!("{{{many}\"k{count}\":2}}").as_bytes()).is_ok());
+        }
     }
 
     #[test]
