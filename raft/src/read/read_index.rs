@@ -108,7 +108,11 @@ pub(crate) fn serve(core: Arc<MemberCore>, from: MemberId, requests: Streaming<B
             let core = core.ok_or_else(|| Status::unavailable("this member has stopped"))?;
             let wire::ReadIndexRequest { vote } = wire::read("read-index request", request?)?;
             let follower = vote.map(|vote| FollowerVote { member: from.0, vote: vote.into() });
-            Ok(wire::encode(&wire::ReadIndexResponse { index: round(&core, follower).await }))
+            let index = round(&core, follower).await;
+            if let Some(index) = index {
+                core.shared.transport.commit_notices.request(from, index);
+            }
+            Ok(wire::encode(&wire::ReadIndexResponse { index }))
         }
     })
 }

@@ -9,6 +9,7 @@
 
 pub(crate) mod calls;
 mod client;
+mod commit_notices;
 mod connect;
 pub mod handler;
 mod network;

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use crate::CallHandler;
+use crate::{CallHandler, transport::commit_notices::CommitNotices};
 
 /// Holds the call handler, which is registered once the application has started.
 #[derive(Default)]
@@ -21,4 +21,5 @@ impl HandlerSlot {
 #[derive(Default)]
 pub(crate) struct TransportState {
     pub(crate) handler: HandlerSlot,
+    pub(crate) commit_notices: CommitNotices,
 }

@@ -3,6 +3,7 @@
 
 mod availability;
 mod cluster;
+mod commit_notices;
 mod faults;
 mod interrupted;
 mod links;
