@@ -10,7 +10,7 @@ use crate::ownership::{
 };
 
 /// The leader keeps at least this percentage of its weight.
-const LEADER_MIN: u64 = 40;
+const LEADER_MIN: u64 = 20;
 
 /// Returns a candidate for each member.
 pub(crate) fn of(members: &BTreeMap<u64, Member>, grants: &Grants, leader: MemberId) -> Vec<Candidate> {
@@ -31,7 +31,7 @@ pub(crate) fn of(members: &BTreeMap<u64, Member>, grants: &Grants, leader: Membe
 /// The leader sends every entry to every member, and more members own more clusters that write. So its own work grows with the square of
 /// the group's size. With an equal share, it would be the first to fall behind with its polls.
 fn leader_weight(configured: u32, members: usize) -> u32 {
-    let relief = u64::try_from(members.saturating_sub(3)).unwrap_or(u64::MAX).saturating_pow(2).saturating_mul(7) / 4;
+    let relief = u64::try_from(members.saturating_sub(3)).unwrap_or(u64::MAX).saturating_pow(2).saturating_mul(2);
     let percent = 100_u64.saturating_sub(relief).max(LEADER_MIN);
     let weight = if configured == 0 { 100 } else { u64::from(configured) };
     u32::try_from((weight * percent).div_ceil(100)).unwrap_or(configured)
@@ -70,8 +70,8 @@ mod tests {
             let candidates = of(&(1..=40).map(member).collect(), &grants, MemberId(2));
             (candidates[0].weight, candidates[1].weight)
         };
-        assert_eq!([1, 3, 5, 7, 9, 40].map(weights), [(200, 200), (200, 200), (200, 186), (200, 144), (200, 80), (200, 80)]);
-        assert_eq!([0, 1, u32::MAX].map(|configured| leader_weight(configured, 40)), [40, 1, u32::MAX / 5 * 2]);
+        assert_eq!([1, 3, 5, 7, 9, 40].map(weights), [(200, 200), (200, 200), (200, 184), (200, 136), (200, 56), (200, 40)]);
+        assert_eq!([0, 1, u32::MAX].map(|configured| leader_weight(configured, 40)), [20, 1, u32::MAX / 5]);
     }
 
     #[test]
