@@ -59,7 +59,7 @@ pub struct SeededPlan {
     /// One run for each seed from A to B, without B [default: the one of --seed]
     #[arg(long, value_name = "A..B", conflicts_with = "seed")]
     seeds: Option<Seeds>,
-    /// The size of the cluster: 3 or 5
+    /// The size of the cluster: 3, 5 or 7
     #[arg(long, default_value_t = 3, value_parser = cluster_size)]
     members: usize,
     /// The clients that run meanwhile
@@ -85,7 +85,7 @@ pub struct ScenarioPlan {
 }
 
 fn cluster_size(text: &str) -> Result<usize, &'static str> {
-    text.parse().ok().filter(|size| [3, 5].contains(size)).ok_or("must be 3 or 5")
+    text.parse().ok().filter(|size| [3, 5, 7].contains(size)).ok_or("must be 3, 5 or 7")
 }
 
 /// Runs one schedule of combined faults for each seed.
