@@ -84,7 +84,8 @@ impl LedgerStore for RaftLedger {
 
     async fn tunnel(&self, cluster: ClusterId) -> Result<Option<Tunnel>, Error> {
         let row = ledger::row(&*self.view().await?, cluster, ledger::TUNNEL).map_err(failed)?;
-        Ok(row.map(|_| Tunnel { cluster, dialer: self.tunnels.clone() }))
+        let simulated = || self.registry.dialer().map(|dialer| Tunnel { cluster, dialer });
+        Ok(row.map(|_| Tunnel { cluster, dialer: self.tunnels.clone() }).or_else(simulated))
     }
 
     async fn trust(&self, cluster: ClusterId) -> Result<Option<Trust>, Error> {

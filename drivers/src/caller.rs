@@ -128,10 +128,10 @@ pub(crate) async fn send<B, T, E: Display, F: Future<Output = Result<T, E>>>(
 
 /// A transport that identifies and traces each request with [`send`].
 #[derive(Debug)]
-pub(crate) struct CallerTransport(pub(crate) HttpTransport);
+pub(crate) struct CallerTransport<T = HttpTransport>(pub(crate) T);
 
 #[async_trait]
-impl Transport for CallerTransport {
+impl<T: Transport> Transport for CallerTransport<T> {
     async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, openstack::Error> {
         send(service, request, |request| self.0.send(service, request), |response| response.status).await
     }

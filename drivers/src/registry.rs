@@ -24,6 +24,7 @@ use crate::{
     observed::Provisioned,
     provision::Provisioner,
     trust::{self, Trusts},
+    tunnel::Dialer,
 };
 
 /// Derives [`CATALOG`], [`Settings`] and the registration from one line per driver:
@@ -64,6 +65,7 @@ pub struct Registry {
     provisioners: BTreeMap<String, Arc<dyn Provisioner>>,
     connectors: BTreeMap<String, Arc<dyn Connector>>,
     trusts: Option<Arc<dyn Trusts>>,
+    dialer: Option<Arc<dyn Dialer>>,
     /// The last result of [`Self::query_engine_id`] for each driver; shared between clones.
     engine_ids: Arc<Mutex<BTreeMap<String, Option<String>>>>,
 }
@@ -107,6 +109,18 @@ impl Registry {
     pub fn with_trusts(mut self, trusts: Arc<dyn Trusts>) -> Self {
         self.trusts = Some(trusts);
         self
+    }
+
+    /// Makes `dialer` the way to the APIs of all clusters that have their own CA, for simulations.
+    #[must_use]
+    pub fn with_dialer(mut self, dialer: Arc<dyn Dialer>) -> Self {
+        self.dialer = Some(dialer);
+        self
+    }
+
+    /// Returns the dialer of [`Self::with_dialer`].
+    pub fn dialer(&self) -> Option<Arc<dyn Dialer>> {
+        self.dialer.clone()
     }
 
     /// Returns the trust service. Fails if this member has none configured.

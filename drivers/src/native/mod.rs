@@ -96,7 +96,16 @@ const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// Builds the driver.
 pub(crate) fn build(settings: Option<Settings>) -> Result<Components, Error> {
-    Ok(Components::new(settings.map(Native::new).transpose()?))
+    let build = |settings: Settings| {
+        let wire = HttpTransport::new(LIMITS, settings.cloud.authorities.as_deref()).map_err(|error| Error::Refused(error.to_string()))?;
+        Native::new(settings, wire)
+    };
+    Ok(Components::new(settings.map(build).transpose()?))
+}
+
+/// Builds the provisioner on another transport to the cloud, for simulations.
+pub fn with_transport(settings: Settings, transport: impl Transport) -> Result<Arc<dyn Provisioner>, Error> {
+    Ok(Arc::new(Native::new(settings, transport)?))
 }
 
 /// Provisions clusters with Nova, Neutron, Cinder and Octavia.
@@ -113,9 +122,8 @@ struct Native {
 }
 
 impl Native {
-    fn new(settings: Settings) -> Result<Self, Error> {
+    fn new(settings: Settings, wire: impl Transport) -> Result<Self, Error> {
         let cloud = &settings.cloud;
-        let wire = HttpTransport::new(LIMITS, cloud.authorities.as_deref()).map_err(|error| Error::Refused(error.to_string()))?;
         let rate = Rate { per_second: settings.requests_per_second, concurrent: settings.concurrent_requests, max_wait: MAX_WAIT };
         let transport: Arc<dyn Transport> = Arc::new(Throttle::new(Arc::new(CallerTransport(wire)), rate));
         let session =

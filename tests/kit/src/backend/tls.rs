@@ -35,7 +35,8 @@ impl Tls {
         issue().map_err(|error: rcgen::Error| Error::Setup(format!("failed to issue a certificate for {address}: {error}")))
     }
 
-    pub(super) fn server_config(&self) -> Result<ServerConfig, Box<dyn std::error::Error>> {
+    /// Builds the configuration for rustls.
+    pub fn server_config(&self) -> Result<ServerConfig, Box<dyn std::error::Error>> {
         let certificates = |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
         let (mut roots, provider) = (RootCertStore::empty(), Arc::new(aws_lc_rs::default_provider()));
         certificates(&self.client_cas)?.into_iter().try_for_each(|ca| roots.add(ca))?;

@@ -76,6 +76,10 @@ impl Cloud {
         let quota = self.quotas.get("gigabytes").copied().unwrap_or(QUOTA);
         Some(match (request.method(), &request.path()[..]) {
             ("POST", ["volumes"]) => self.create_volume(request, used(self), quota),
+            // `delete` in `cinder/volume/api.py`.
+            ("DELETE", ["volumes", id]) if self.resources.list("snapshots").iter().any(|snapshot| snapshot["volume_id"] == *id) => {
+                Cinder.error(400, "Invalid volume: Volume must not have snapshots.")
+            }
             ("DELETE", ["volumes", id]) => match self.begin(id, &["available", "error"], ["deleting", "deleted"]) {
                 Ok(volume) => done(202, Value::Null, Outcome::Removed, text(volume, "name").to_owned()),
                 Err(refusal) => *refusal,
@@ -107,6 +111,7 @@ impl Cloud {
         let volume = json!({
             "name": spec["name"], "size": size, "volume_type": kind, "metadata": spec.get("metadata").unwrap_or(&json!({})),
             "status": "creating", "attachments": [], "created_at": "2026-01-01T00:00:00.000000", PROJECT_KEY: request.project,
+            "volume_image_metadata": {"image_id": spec["imageRef"]},
         });
         let volume = self.resources.add("volumes", volume);
         self.schedule(text(&volume, "id"), if self.pace.fails { "error" } else { "available" });

@@ -8,6 +8,7 @@ mod block_storage;
 mod catalog;
 mod compute;
 mod faults;
+mod hypervisors;
 mod identity;
 mod networking;
 mod orchestration;
@@ -48,6 +49,21 @@ pub struct Pace {
     pub fails: bool,
 }
 
+/// A setting or a state of real clouds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Quirk {
+    /// Nova has unified limits, and shows those that are not registered as 0 (`nova/limit/placement.py`).
+    UnifiedLimits,
+    /// New networks have no port security (`neutron/plugins/ml2/plugin.py`).
+    NoPortSecurity,
+    /// Each port also gets an IPv6 address, which is listed first (`neutron/db/ipam_pluggable_backend.py`).
+    Slaac,
+    /// Octavia's default provider is OVN, which has one algorithm.
+    OvnByDefault,
+    /// New pool members end in `ERROR`, while their load balancer becomes `ACTIVE` again.
+    MembersFail,
+}
+
 /// The state of the fake cloud.
 #[derive(Clone, Debug)]
 pub struct Cloud {
@@ -63,8 +79,13 @@ pub struct Cloud {
     pub deleted_servers: BTreeSet<String>,
     /// While Nova lists no flavor, every flavor exists but these.
     pub retired_flavors: BTreeSet<String>,
-    /// The most resources that requests may create in a collection of Neutron, or in `servers`; and the `gigabytes` of all volumes.
+    /// The most resources that requests may create in a collection of Neutron, or in `servers`; their `cores`; and the `gigabytes` of all
+    /// volumes.
     pub quotas: BTreeMap<&'static str, u64>,
+    /// The number of hypervisors.
+    pub hosts: usize,
+    /// The ways in which this cloud differs from a plain one.
+    pub quirks: BTreeSet<Quirk>,
     /// The address of the next floating IP.
     pub next_floating_ip: Ipv4Addr,
     /// The ends of actions on servers and load balancers: the time, collection, ID and new status.
@@ -110,7 +131,7 @@ impl Cloud {
         let reply = match request.service {
             Service::Keystone => self.keystone(request, &token),
             Service::Heat => self.orchestration(request, docker),
-            Service::Nova => self.own_servers(request).or_else(|| self.compute(request, &token)),
+            Service::Nova => self.act_on_host(request).or_else(|| self.own_servers(request)).or_else(|| self.compute(request, &token)),
             Service::Cinder => self.block_storage(request),
             Service::Neutron => self.networking(request),
             Service::Octavia => self.load_balancing(request),

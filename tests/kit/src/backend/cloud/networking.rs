@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Cloud, CloudRequest, Service::Neutron, response::Reply, text};
+use super::{Cloud, CloudRequest, Quirk, Service::Neutron, response::Reply, text};
 use crate::backend::{
     Outcome,
     world::{done, looked},
@@ -30,6 +30,10 @@ impl Cloud {
                 Some(changed(id))
             }
             ("POST", [kind]) => self.create_in_neutron(&kind.replace('-', "_"), body),
+            ("PUT", ["routers", id]) => {
+                self.resources.find_mut("routers", id)?["routes"] = body["router"]["routes"].clone();
+                Some(changed(id))
+            }
             ("PUT", ["routers", id, action]) => {
                 Some(self.change_interface(id, action, text(body, "subnet_id")).unwrap_or_else(|| changed(id)))
             }
@@ -61,6 +65,13 @@ impl Cloud {
             {
                 return Some(Neutron.error(400, "Requested subnet overlaps with another subnet."));
             }
+            "networks" if self.quirks.contains(&Quirk::NoPortSecurity) => {
+                new["port_security_enabled"] = false.into();
+                ("network", self.resources.add("networks", new))
+            }
+            "ports" if self.quirks.contains(&Quirk::NoPortSecurity) && new["port_security_enabled"] != true => {
+                return Some(Neutron.error(400, "Port security must be enabled in order to use security groups."));
+            }
             "ports" => ("port", self.add_port(new)),
             "security_groups" => {
                 new["security_group_rules"] = json!([{"id": "egress", "direction": "egress"}]);
@@ -88,11 +99,15 @@ impl Cloud {
     pub fn add_port(&mut self, mut port: Value) -> Value {
         let subnet = self.resources.find("subnets", text(&port["fixed_ips"][0], "subnet_id"));
         port["network_id"] = subnet.map_or(Value::Null, |subnet| subnet["network_id"].clone());
-        port["fixed_ips"] = json!([{"subnet_id": port["fixed_ips"][0]["subnet_id"], "ip_address": self.next_address()}]);
+        let address = port["fixed_ips"][0]["ip_address"].as_str().map_or_else(|| self.next_address(), str::to_owned);
+        let has_slaac = self.quirks.contains(&Quirk::Slaac) && port["device_owner"].is_null();
+        let slaac = has_slaac.then(|| json!({"subnet_id": "slaac", "ip_address": format!("2001:db8::{:x}", self.next)}));
+        port["fixed_ips"] =
+            slaac.into_iter().chain([json!({"subnet_id": port["fixed_ips"][0]["subnet_id"], "ip_address": address})]).collect();
         self.resources.add("ports", port)
     }
 
-    fn has_port(&self, fits: impl Fn(&Value) -> bool) -> bool {
+    pub(super) fn has_port(&self, fits: impl Fn(&Value) -> bool) -> bool {
         self.resources.list("ports").iter().any(fits)
     }
 
@@ -121,6 +136,10 @@ impl Cloud {
             (_, false) => return Some(Neutron.not_found("The interface")),
             _ if self.resources.list("floatingips").iter().any(is_on_subnet) => {
                 return Some(Neutron.error(409, "Router interface cannot be deleted, as it is required by one or more floating IPs."));
+            }
+            // `_confirm_router_interface_not_in_use` in `neutron/db/extraroute_db.py`.
+            _ if self.resources.find("routers", router).is_some_and(|router| router["routes"][0].is_object()) => {
+                return Some(Neutron.error(409, "Router interface cannot be deleted, as it is required by one or more routes."));
             }
             _ => self.resources.all("ports").retain(|port| !is_interface(port)),
         }
@@ -173,5 +192,5 @@ impl Cloud {
 }
 
 fn subnet_of(port: &Value) -> &str {
-    text(&port["fixed_ips"][0], "subnet_id")
+    port["fixed_ips"].as_array().and_then(|all| all.last()).map_or("", |address| text(address, "subnet_id"))
 }

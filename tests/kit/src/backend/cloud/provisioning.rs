@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    Cloud, CloudRequest,
+    Cloud, CloudRequest, Quirk,
     Service::{self, Nova, Octavia},
     response::Reply,
     text,
@@ -41,6 +41,12 @@ impl Cloud {
         done(202, json!({kind.trim_end_matches('s'): {"id": id}}), Outcome::Changed, id.to_owned())
     }
 
+    /// Deletes a server or a load balancer at once, as a user would.
+    pub fn destroy(&mut self, kind: &'static str, id: &str) {
+        self.transitions.insert((0, kind, id.to_owned(), DELETED));
+        self.settle_transitions();
+    }
+
     pub(super) fn settle_transitions(&mut self) {
         while self.transitions.first().is_some_and(|(due, ..)| *due <= self.pace.now) {
             let Some((_, kind, id, status)) = self.transitions.pop_first() else { return };
@@ -60,24 +66,30 @@ impl Cloud {
     }
 
     fn build(&mut self, kind: &'static str, resource: Value, meanwhile: &'static str) -> Reply {
+        let fails = self.pace.fails || resource["hostId"] == "";
         let created = self.resources.add(kind, resource);
-        self.transition(kind, text(&created, "id"), [meanwhile, if self.pace.fails { "ERROR" } else { "ACTIVE" }])
+        self.transition(kind, text(&created, "id"), [meanwhile, if fails { "ERROR" } else { "ACTIVE" }])
     }
 
     pub(super) fn own_servers(&mut self, request: &CloudRequest) -> Option<Reply> {
         Some(match (request.method(), &request.path()[..]) {
             ("GET", ["limits"]) => {
                 let limit = self.quotas.get("servers").map_or(json!(-1), |limit| json!(limit));
-                looked(json!({"limits": {"absolute": {"maxTotalInstances": limit, "totalInstancesUsed": self.used("servers")}}}))
+                let unset = if self.quirks.contains(&Quirk::UnifiedLimits) { 0 } else { -1 };
+                looked(json!({"limits": {"absolute": {
+                    "maxTotalInstances": limit, "totalInstancesUsed": self.used("servers"),
+                    "maxTotalCores": self.quotas.get("cores").map_or(json!(unset), |limit| json!(limit)), "totalCoresUsed": self.used_cores(),
+                    "maxServerGroups": unset, "totalServerGroupsUsed": self.used("server_groups"),
+                }}}))
             }
-            ("GET", ["servers", "detail"]) if request.parameter("tags").is_some() => self.resources.execute(request)?,
+            ("GET", ["servers", "detail"]) if request.parameter("name").is_none() => self.resources.execute(request)?,
             ("POST", ["servers"]) if request.header("openstack-api-version") < "compute 2.52" => {
                 Nova.error(400, "Additional properties are not allowed ('tags' was unexpected)")
             }
             ("POST", ["servers"]) => self.create_server(&request.body),
             ("POST", ["servers", id, "action"]) if request.changes() => {
                 let server = self.resources.find_mut("servers", id).filter(|server| server["networks"].is_array())?;
-                if std::mem::replace(&mut server["OS-EXT-STS:task_state"], "deleting".into()).is_null() {
+                if std::mem::replace(&mut server["OS-EXT-STS:task_state"], "deleting".into()) != "deleting" {
                     self.transition("servers", id, ["ACTIVE", DELETED]);
                 }
                 done(202, Value::Null, Outcome::Changed, (*id).to_owned())
@@ -106,8 +118,20 @@ impl Cloud {
         {
             return Nova.error(400, "Block Device Mapping is Invalid.");
         }
-        let reply = self.build("servers", server.clone(), "BUILD");
+        let (flavor, group) =
+            (self.resources.find("flavors", text(server, "flavorRef")).unwrap_or(&Value::Null), &body["os:scheduler_hints"]["group"]);
+        if self.quotas.get("cores").is_some_and(|limit| self.used_cores() + flavor["vcpus"].as_u64().unwrap_or(0) > *limit) {
+            return Nova.error(403, "Quota exceeded for cores.");
+        }
+        let mut new = server.clone();
+        new["hostId"] = self.select_host(group).filter(|_| flavor["no_host"] != true).unwrap_or_default().into();
+        new["flavor"] = json!({"original_name": flavor["name"], "vcpus": flavor["vcpus"], "ram": flavor["ram"]});
+        (new["group"], new["image"]) = (group.clone(), json!({"id": server["imageRef"]}));
+        let reply = self.build("servers", new, "BUILD");
         let id = &reply.0.body["server"]["id"];
+        if let Some(group) = self.resources.find_mut("server_groups", group.as_str().unwrap_or_default()) {
+            group["members"] = group["members"].as_array().into_iter().flatten().chain([id]).cloned().collect();
+        }
         self.resources.find_mut("ports", text(&server["networks"][0], "port")).into_iter().for_each(|port| port["device_id"] = id.clone());
         for volume in self.resources.all("volumes").iter_mut().filter(|volume| volumes().any(|id| volume["id"] == *id)) {
             (volume["status"], volume["attachments"]) = ("in-use".into(), json!([{"server_id": id}]));
@@ -128,7 +152,14 @@ impl Cloud {
         Some(match (request.method(), path[1]) {
             ("GET", "pools") => looked(json!({"members": balancer["members"]})),
             ("PUT", "pools") if status == "ACTIVE" => {
-                balancer["members"] = request.body["members"].clone();
+                let mut members = request.body["members"].clone();
+                for member in members.as_array_mut()?.iter_mut().filter(|_| self.quirks.contains(&Quirk::MembersFail)) {
+                    let works = |old: &Value| old["address"] == member["address"] && old["provisioning_status"] != "ERROR";
+                    if !balancer["members"].as_array()?.iter().any(works) {
+                        member["provisioning_status"] = "ERROR".into();
+                    }
+                }
+                balancer["members"] = members;
                 self.transition("loadbalancers", id, ["PENDING_UPDATE", "ACTIVE"])
             }
             ("DELETE", _) if request.parameter("cascade").is_none() => Octavia.error(400, "Cannot delete Load Balancer with children"),
@@ -139,7 +170,15 @@ impl Cloud {
     }
 
     fn create_balancer(&mut self, mut new: Value) -> Reply {
-        let port = self.add_port(json!({"device_owner": "Octavia", "fixed_ips": [{"subnet_id": new["vip_subnet_id"]}]}));
+        let algorithm = text(&new["listeners"][0]["default_pool"], "lb_algorithm");
+        if self.quirks.contains(&Quirk::OvnByDefault) && algorithm != "SOURCE_IP_PORT" {
+            return Octavia.error(501, &format!("Provider 'ovn' does not support a requested option: {algorithm} algorithm"));
+        }
+        if new["vip_address"].is_string() && self.has_port(|port| port["fixed_ips"][0]["ip_address"] == new["vip_address"]) {
+            return Octavia.error(409, "IP address already allocated in subnet.");
+        }
+        let address = json!({"subnet_id": new["vip_subnet_id"], "ip_address": new["vip_address"]});
+        let port = self.add_port(json!({"device_owner": "Octavia", "fixed_ips": [address]}));
         (new["vip_port_id"], new["vip_address"], new["members"]) =
             (port["id"].clone(), port["fixed_ips"][0]["ip_address"].clone(), json!([]));
         let reply = self.build("loadbalancers", new, "PENDING_CREATE");

@@ -60,7 +60,7 @@ impl CloudRequest {
     pub fn changes(&self) -> bool {
         match self.path()[..] {
             ["auth", "tokens"] => false,
-            ["servers", _, "action"] => self.body.get("forceDelete").is_some(),
+            ["servers", _, "action"] => ["forceDelete", "os-stop"].iter().any(|action| self.body.get(action).is_some()),
             _ => self.method() != "GET",
         }
     }

@@ -19,7 +19,7 @@ use crate::backend::{
 const COLLECTIONS: [(Service, &[&str]); 7] = [
     (Keystone, &["users", "projects", "domains", "trusts"]),
     (Nova, &["flavors", "servers", "server_groups"]),
-    (Cinder, &["volumes", "messages"]),
+    (Cinder, &["volumes", "snapshots", "messages"]),
     (Glance, &["images"]),
     (Neutron, &["networks", "subnets", "routers", "security_groups", "ports", "floatingips"]),
     (Octavia, &["loadbalancers"]),
@@ -154,6 +154,7 @@ impl Resources {
 fn matches(key: &str, field: &Value, wanted: &str) -> bool {
     match (key, field) {
         ("marker" | "limit" | "fields", _) => true,
+        ("fixed_ips", Value::Array(all)) => wanted.split_once('=').is_some_and(|(key, value)| all.iter().any(|one| one[key] == value)),
         (_, Value::Array(values)) => values.iter().any(|value| value == wanted),
         (_, Value::Bool(value)) => *value == wanted.eq_ignore_ascii_case("true"),
         (_, Value::Object(values)) => {

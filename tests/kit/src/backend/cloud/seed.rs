@@ -27,6 +27,8 @@ impl Default for Cloud {
             deleted_servers: [].into(),
             retired_flavors: [].into(),
             quotas: [].into(),
+            hosts: 8,
+            quirks: [].into(),
             next_floating_ip: [172, 24, 0, 2].into(),
             transitions: [].into(),
             stacks: [].into(),

@@ -22,6 +22,8 @@ const RESOURCES: &[Resource] = &[
     Resource { api_version: "v1", kind: "ReplicationController", plural: "replicationcontrollers" },
     Resource { api_version: "v1", kind: "Secret", plural: "secrets" },
     Resource { api_version: "v1", kind: "Service", plural: "services" },
+    Resource { api_version: "apps/v1", kind: "DaemonSet", plural: "daemonsets" },
+    Resource { api_version: "discovery.k8s.io/v1", kind: "EndpointSlice", plural: "endpointslices" },
     Resource { api_version: "networking.k8s.io/v1", kind: "NetworkPolicy", plural: "networkpolicies" },
     Resource { api_version: "policy/v1", kind: "PodDisruptionBudget", plural: "poddisruptionbudgets" },
     Resource { api_version: "rbac.authorization.k8s.io/v1", kind: "ClusterRoleBinding", plural: "clusterrolebindings" },

@@ -1,0 +1,91 @@
+//! The checks after a step. The site checks each call as it arrives.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use anyhow::{Result, bail, ensure};
+
+use crate::{member::POLL, requests, run::Run, sequence::Action, site::text};
+
+/// The faults that concern only the masters.
+const OF_MASTERS: [Action; 6] =
+    [Action::OctaviaDown, Action::BalancerError, Action::BalancerPending, Action::MembersFail, Action::ComputeDown, Action::LockMaster];
+
+impl Run {
+    /// Whether nothing is wrong that this action's operation needs.
+    pub(crate) fn must_succeed(&self, action: Action) -> bool {
+        let site = self.site.lock();
+        let is_irrelevant = |fault: &Action| match fault {
+            Action::DnsDown | Action::ProxyDown => true,
+            Action::Budget => matches!(action, Action::Grow | Action::AddGroup | Action::ReplaceMaster | Action::MasterFlavor),
+            Action::NoHost => {
+                !matches!(action, Action::WorkerFlavor | Action::MasterFlavor) && site.nodes().count() > site.masters().count()
+            }
+            _ => action == Action::RotateCa || (action.changes_only_workers() && OF_MASTERS.contains(fault)),
+        };
+        let is_sound = self.is_idle() && !self.has_failed && site.nodes_work() && Some(site.nodes().count() as u64) == self.shown_size();
+        let has_balancer = action.changes_only_workers() || site.balancer_is_sound();
+        is_sound && has_balancer && action != Action::UpgradeToBroken && site.faults.iter().all(is_irrelevant)
+    }
+
+    fn shown_size(&self) -> Option<u64> {
+        Some(self.cluster["master_count"].as_u64()? + self.cluster["node_count"].as_u64()?)
+    }
+
+    /// Invariant 3.
+    pub(crate) async fn check_operation(&self, must_succeed: bool) -> Result<()> {
+        let operation = requests::last_operation(&self.member).await?;
+        let (kind, reason) = (text(&operation["kind"]), text(&operation["reason"]));
+        ensure!(!must_succeed || operation["state"] == "SUCCEEDED", "invariant 3, an operation failed without need: {kind}: {reason}");
+        let is_bare = reason.is_empty() || (reason.starts_with("timed out") && !reason.contains(':'));
+        ensure!(operation["state"] != "FAILED" || !is_bare, "invariant 3, a failure has no cause: {kind}: {reason}");
+        Ok(())
+    }
+
+    /// Invariant 1: a planned pause ends by itself, however its operation ends, unless a new fault has intervened.
+    pub(crate) async fn check_pause(&mut self) -> Result<()> {
+        for _ in 0..20 {
+            if self.is_disturbed || !self.site.lock().is_paused {
+                let mut site = self.site.lock();
+                if site.api_works() && text(&self.cluster["status"]).ends_with("COMPLETE") {
+                    (site.may_pause, site.may_discard) = (false, false);
+                }
+                return Ok(());
+            }
+            self.wait(POLL).await?;
+        }
+        bail!("invariant 1, the API was left down: {}", self.summary())
+    }
+
+    /// Invariant 5. The status may lag by a poll and, after a restart, by a lease.
+    pub(crate) async fn check_status(&mut self, after: Action) -> Result<()> {
+        for _ in 0..10 {
+            if self.falsehood(after).await?.is_none() {
+                return Ok(());
+            }
+            self.wait(Duration::from_secs(12)).await?;
+        }
+        self.falsehood(after).await?.map_or(Ok(()), |claim| bail!("invariant 5, {claim}: {}", self.summary()))
+    }
+
+    async fn falsehood(&self, after: Action) -> Result<Option<String>> {
+        if self.cluster["health_status"] != "HEALTHY" || !self.is_idle() {
+            return Ok(None);
+        }
+        let template = self.member.get(&format!("/v1/clustertemplates/{}", text(&self.cluster["cluster_template_id"]))).await?;
+        let (site, cluster) = (self.site.lock(), &self.cluster);
+        let is_complete = text(&cluster["status"]).ends_with("COMPLETE") && !self.summary().contains("[warning.nodes");
+        // The cloud is read once an hour.
+        let has_read_cloud =
+            after == Action::HourPasses && !site.faults.iter().any(|fault| (Action::NovaDown..=Action::OctaviaDown).contains(fault));
+        let shares_host = site.masters().map(|master| &master.host).collect::<BTreeSet<_>>().len() < site.masters().count();
+        let claims = [
+            (has_read_cloud && !site.balancer_is_sound(), "the load balancer is broken"),
+            (has_read_cloud && shares_host && !self.summary().contains("host"), "masters share a host without a warning"),
+            (site.masters().all(|master| cluster["coe_version"] != master.version), "no master has the version"),
+            (is_complete && Some(site.nodes().count() as u64) != self.shown_size(), "the size is wrong"),
+            (is_complete && site.masters().any(|master| cluster["master_flavor_id"] != master.flavor), "the masters' flavor is wrong"),
+            (is_complete && site.masters().any(|master| template["image_id"] != master.image), "the template is wrong"),
+        ];
+        Ok(site.defect().or(claims.into_iter().find_map(|(applies, claim)| applies.then_some(claim))).map(str::to_owned))
+    }
+}

@@ -1,0 +1,117 @@
+//! Invariant 4: once the faults end, a user who follows the status and the manual gets a healthy cluster, and can delete it.
+
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use serde_json::Value;
+
+use crate::{
+    member::POLL,
+    requests::{self, CLUSTER, Request},
+    run::Run,
+    sequence::Action,
+    site::{items, text},
+};
+
+const MAX_REMEDIES: usize = 14;
+const KINDS: [&str; 9] =
+    ["servers", "server_groups", "volumes", "ports", "floatingips", "loadbalancers", "routers", "subnets", "security_groups"];
+
+/// Returns the name of a node that a message mentions.
+fn named_node(message: &str, choice: usize) -> Option<&str> {
+    let words = message.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-');
+    words
+        .filter(|word| word.len() >= "master-000000".len() && (word.starts_with("master-") || word.starts_with("minion-")))
+        .cycle()
+        .nth(choice)
+}
+
+impl Run {
+    pub(crate) async fn recover(&mut self) -> Result<()> {
+        self.site.lock().end_faults();
+        let (mut refusal, mut refusals, mut tried) = (String::new(), 0, Vec::new());
+        for round in 0..MAX_REMEDIES {
+            self.await_idle().await?;
+            self.check_status(Action::EndFaults).await?;
+            if !self.is_well() {
+                self.wait(2 * POLL).await?;
+                self.await_idle().await?;
+            }
+            if self.is_well() {
+                return Ok(());
+            }
+            let (summary, remedy) = (self.summary(), self.remedy(&refusal, refusals, round).await?);
+            self.site.lock().log(format_args!("REMEDY for {summary}"));
+            let Some((action, request)) = remedy else {
+                // The owner's own repairs back off for up to an hour.
+                self.skip(Duration::from_secs(30 << round.min(5))).await?;
+                refusal.clear();
+                continue;
+            };
+            let response = self.send(action, &request).await?;
+            self.site.lock().log(format_args!("{} {}: {response}", request.0, request.1));
+            tried.push(format!("{action:?} {response:.90}"));
+            (refusal, refusals) = if response.starts_with('2') { (String::new(), refusals) } else { (response, refusals + 1) };
+        }
+        tried.dedup();
+        bail!("invariant 4, no remedy works: {}; the last were {:?}", self.summary(), &tried[tried.len().saturating_sub(3)..])
+    }
+
+    fn is_well(&self) -> bool {
+        text(&self.cluster["status"]).ends_with("COMPLETE")
+            && self.cluster["health_status"] == "HEALTHY"
+            && !self.summary().contains("[warning.nodes")
+    }
+
+    /// Selects a request from the health, the status and the last `refusal`. Returns `None` if the owner should manage by itself.
+    async fn remedy(&self, refusal: &str, refusals: usize, round: usize) -> Result<Option<(Action, Request)>> {
+        let (summary, operation) = (self.summary(), requests::last_operation(&self.member).await?);
+        let health = summary.split_once("HEALTHY").map_or("", |(_, parts)| parts).split("[warning").next().unwrap_or_default();
+        let (reason, kind) = (text(&self.cluster["status_reason"]), text(&operation["kind"]));
+        let says = |words: &str| [health, refusal].iter().any(|message| message.contains(words));
+        let (has_quorum, has_data, api_works) = {
+            let site = self.site.lock();
+            (site.has_quorum(), site.has_data(), site.api_works())
+        };
+        let masters = items(&self.cluster["master_addresses"]).len();
+        let node = named_node(health, refusals).or_else(|| named_node(reason, 0).filter(|_| reason.contains("replace that node")));
+        let action = match node {
+            _ if says("actions/resync") => Action::Resync,
+            _ if !has_quorum && has_data && masters == 1 && !kind.contains("restore") && refusal.is_empty() && round < 4 => {
+                Action::ReplaceMaster
+            }
+            _ if !has_quorum => Action::RestoreSnapshot,
+            _ if !api_works || says("[load_balancer") => return Ok(None),
+            _ if says("rotate the CA again") || reason.contains("rotate the CA again") => Action::RotateCa,
+            _ if refusal.contains("unfinished upgrade") || refusal.contains("cannot upgrade") => Action::Upgrade,
+            Some(node) if refusal.is_empty() || round.is_multiple_of(2) => {
+                return Ok(requests::replace(&self.member, node, 0).await?.map(|request| (Action::ReplaceMaster, request)));
+            }
+            _ if says("[certificates") => Action::RotateCa,
+            _ if operation["state"] != "SUCCEEDED" && operation["retry_of"].is_null() && refusal.is_empty() => Action::Retry,
+            _ => Action::Undo,
+        };
+        let choice = if action == Action::RestoreSnapshot { round } else { 0 };
+        Ok(requests::of(&self.member, &self.cluster, action, choice).await?.map(|request| (action, request)))
+    }
+
+    pub(crate) async fn delete(&mut self) -> Result<()> {
+        {
+            let mut site = self.site.lock();
+            (site.may_pause, site.may_discard) = (true, true);
+        }
+        self.member.send(&format!("DELETE {CLUSTER}"), &Value::Null, false).await?;
+        self.await_idle().await?;
+        ensure!(self.cluster["status"].is_null(), "invariant 4, the cluster cannot be deleted: {}", self.summary());
+        let site = self.site.lock();
+        for (kind, left) in KINDS.iter().flat_map(|kind| site.cloud.resources.list(kind).iter().map(move |left| (kind, left))) {
+            ensure!(
+                site.protected.iter().any(|(_, id)| left["id"] == *id),
+                "invariant 4, the deletion left {kind}: {} {}",
+                left["id"],
+                left["name"]
+            );
+        }
+        Ok(())
+    }
+}

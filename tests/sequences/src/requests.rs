@@ -1,0 +1,116 @@
+//! The REST requests behind the actions. Their targets come from the API's own responses, as a user's would.
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use crate::{
+    member::Member,
+    sequence::{Action, Shape},
+    site::{BROKEN, FLAVORS, IMAGES, items, text},
+};
+
+pub(crate) const CLUSTER: &str = "/v1/clusters/shop";
+
+/// A method with a path, and a body.
+pub(crate) type Request = (String, Value);
+
+/// Creates the templates and the cluster. Its timeouts are short, so that a stuck operation takes little time.
+pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
+    let template = |(name, _): (&str, &str)| {
+        let body = json!({
+            "name": name, "image_id": name, "coe": "kubernetes", "driver": "openstack", "external_network_id": "public",
+            "flavor_id": "small", "master_flavor_id": "small", "floating_ip_enabled": true, "master_lb_enabled": shape != Shape::One,
+        });
+        ("POST /v1/clustertemplates", body)
+    };
+    let labels = json!({"node_drain_timeout": "20", "node_ready_timeout": "40", "cloud_provider_enabled": "false"});
+    let mut cluster =
+        json!({"name": "shop", "cluster_template_id": "old", "master_count": 3, "node_count": 1, "create_timeout": 5, "labels": labels});
+    match shape {
+        Shape::One | Shape::OneBalanced => (cluster["master_count"], cluster["docker_volume_size"]) = (1.into(), 5.into()),
+        Shape::Three => {}
+        Shape::ThreeHealing => {
+            for (name, value) in [("auto_healing_enabled", "true"), ("auto_healing_after", "60"), ("boot_volume_size", "10")] {
+                cluster["labels"][name] = value.into();
+            }
+        }
+    }
+    for (line, body) in IMAGES.map(template).into_iter().chain([("POST /v1/clusters", cluster)]) {
+        let response = member.send(line, &body, false).await?;
+        ensure!(response.status < 300, "{line}: {}", response.json());
+    }
+    Ok(())
+}
+
+fn act(action: &str, body: Value) -> Request {
+    (format!("POST {CLUSTER}/actions/{action}"), body)
+}
+
+pub(crate) fn upgrade(template: &str) -> Request {
+    act("upgrade", json!({"cluster_template": template}))
+}
+
+fn patch(path: &str, value: impl Into<Value>) -> Request {
+    (
+        format!("PATCH {CLUSTER}"),
+        json!([{"op": if path.starts_with("/labels") { "add" } else { "replace" }, "path": path, "value": value.into()}]),
+    )
+}
+
+async fn resize(member: &Member, group: &str, size: impl Fn(u64) -> u64, remove: Option<&str>) -> Result<Request> {
+    let count = member.get(&format!("{CLUSTER}/nodegroups/{group}")).await?["node_count"].as_u64().unwrap_or_default();
+    Ok(act("resize", json!({"nodegroup": group, "node_count": size(count), "nodes_to_remove": Vec::from_iter(remove)})))
+}
+
+/// Replaces one of the nodes whose names start with `prefix`.
+pub(crate) async fn replace(member: &Member, prefix: &str, choice: usize) -> Result<Option<Request>> {
+    let resources = member.get(&format!("{CLUSTER}/resources")).await?;
+    let Some(node) = items(&resources["nodes"]).iter().filter(|node| text(&node["name"]).starts_with(prefix)).cycle().nth(choice) else {
+        return Ok(None);
+    };
+    resize(member, text(&node["nodegroup"]), |count| count, node["name"].as_str()).await.map(Some)
+}
+
+pub(crate) async fn last_operation(member: &Member) -> Result<Value> {
+    Ok(member.get(&format!("{CLUSTER}/operations?limit=1")).await?["operations"][0].take())
+}
+
+pub(crate) async fn on_operation(member: &Member, verb: &str) -> Result<Request> {
+    Ok((format!("POST /v1/operations/{}/{verb}", text(&last_operation(member).await?["operation"])), Value::Null))
+}
+
+/// Returns `None` if the action is no request, or has no target.
+pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice: usize) -> Result<Option<Request>> {
+    let other_flavor = |field: &str| FLAVORS.iter().map(|(name, _)| *name).filter(|name| cluster[field] != *name).nth(choice % 2);
+    Ok(Some(match action {
+        Action::Grow => resize(member, "default-worker", |count| count + 1, None).await?,
+        Action::Shrink => resize(member, "default-worker", |count| count.saturating_sub(1), None).await?,
+        Action::ReplaceWorker => return replace(member, "minion", choice).await,
+        Action::ReplaceMaster => return replace(member, "master", choice).await,
+        Action::AddGroup => (format!("POST {CLUSTER}/nodegroups"), json!({"name": "extra", "node_count": 1})),
+        Action::DeleteGroup => (format!("DELETE {CLUSTER}/nodegroups/extra"), Value::Null),
+        Action::WorkerFlavor => patch("/flavor_id", other_flavor("flavor_id")),
+        Action::MasterFlavor => patch("/master_flavor_id", other_flavor("master_flavor_id")),
+        Action::MasterCount => resize(member, "default-master", |count| if count == 1 { 3 } else { 1 }, None).await?,
+        Action::KubeletOptions => patch("/labels/kubelet_options", format!("--max-pods=5{choice}")),
+        Action::Upgrade => upgrade(["new", "patched"][choice % 2]),
+        Action::UpgradeToBroken => upgrade(BROKEN),
+        Action::RotateCa => (format!("PATCH /v1/certificates/{}", text(&cluster["uuid"])), Value::Null),
+        Action::RestoreSnapshot => {
+            let all = member.get(&format!("{CLUSTER}/snapshots")).await?;
+            let ready = items(&all["snapshots"]).iter().filter(|snapshot| snapshot["status"] == "READY").cycle().nth(choice);
+            return Ok(ready.map(|snapshot| act("restore", json!({"snapshot": snapshot["uuid"]}))));
+        }
+        Action::Undo if text(&last_operation(member).await?["kind"]).contains("upgrade") => upgrade(text(&cluster["cluster_template_id"])),
+        Action::Undo => patch("/master_flavor_id", cluster["master_flavor_id"].clone()),
+        Action::Retry => on_operation(member, "retry").await?,
+        Action::Cancel => on_operation(member, "cancel").await?,
+        Action::Pause => on_operation(member, "pause").await?,
+        Action::Snapshot => (format!("POST {CLUSTER}/snapshots"), Value::Null),
+        Action::Resync => act("resync", Value::Null),
+        Action::ResetStatus => {
+            (format!("POST /v1/jeroboam/clusters/{}/reset-status", text(&cluster["uuid"])), json!({"status": "UPDATE_FAILED"}))
+        }
+        _ => return Ok(None),
+    }))
+}

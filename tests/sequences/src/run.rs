@@ -1,0 +1,236 @@
+//! Runs one sequence: creates the cluster, takes the steps, ends the faults, applies the remedies, and deletes the cluster.
+
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use serde_json::Value;
+use tokio::{
+    runtime::{Builder, RngSeed},
+    time::Instant,
+};
+
+use crate::{
+    member::{Installation, Member, POLL},
+    requests::{self, CLUSTER, Request},
+    sequence::{Action, Sequence, Shape, Step},
+    site::{SharedSite, nodes, text},
+};
+
+/// The clock runs for a moment and then jumps, so that the member's short timers fire only once per tick.
+const TICK: Duration = Duration::from_secs(4);
+const MOMENT: Duration = Duration::from_millis(110);
+/// No chain of operations lasts longer.
+const MAX_OPERATION: Duration = Duration::from_secs(3600);
+
+pub(crate) struct Failure {
+    pub message: String,
+    /// The steps that had begun.
+    pub steps: usize,
+}
+
+impl Failure {
+    pub(crate) fn rule(&self) -> Option<&str> {
+        self.message.split(':').next()
+    }
+}
+
+pub(crate) struct Run {
+    pub site: SharedSite,
+    pub member: Member,
+    /// The cluster, as the API has last shown it.
+    pub cluster: Value,
+    /// Whether a fault or a restore of the members has followed the last accepted operation.
+    pub is_disturbed: bool,
+    /// Whether an operation has been left unfinished, so that nodes may differ from the settings.
+    pub has_failed: bool,
+    installation: Installation,
+    /// The site's `may_pause` and `may_discard` for the last accepted operation.
+    permissions: (bool, bool),
+    /// The members' last backup, with the permissions and the CA at its time.
+    backup: (Vec<u8>, (bool, bool), String),
+    accepted: usize,
+}
+
+/// Returns the number of operations that the steps have started.
+pub(crate) fn execute(sequence: &Sequence, is_verbose: bool) -> Result<usize, Failure> {
+    let mut steps = 0;
+    let whole = async {
+        let mut run = Run::start(sequence.shape, is_verbose).await?;
+        for step in &sequence.steps {
+            steps += 1;
+            run.take(step).await?;
+        }
+        let accepted = run.accepted;
+        run.recover().await?;
+        run.delete().await?;
+        run.member.kill().await;
+        Ok(accepted)
+    };
+    let runtime = Builder::new_current_thread().enable_time().start_paused(true).rng_seed(RngSeed::from_bytes(b"sequences")).build();
+    let result: Result<usize> = runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(Box::pin(whole)));
+    result.map_err(|error| Failure { message: format!("{error:#}"), steps })
+}
+
+impl Run {
+    async fn start(shape: Shape, is_verbose: bool) -> Result<Self> {
+        let site = SharedSite::new(if shape == Shape::Three { 3 } else { 8 }, is_verbose);
+        let (installation, member) = Installation::bootstrap(site.clone()).await?;
+        requests::create(&member, shape).await?;
+        let (permissions, backup) = Default::default();
+        let mut run = Self {
+            site,
+            member,
+            cluster: Value::Null,
+            is_disturbed: false,
+            has_failed: false,
+            installation,
+            permissions,
+            backup,
+            accepted: 0,
+        };
+        run.await_idle().await?;
+        ensure!(run.cluster["status"] == "CREATE_COMPLETE", "the cluster was not created: {}", run.summary());
+        run.act(Action::Snapshot, 0).await?;
+        run.wait(2 * TICK).await?;
+        run.act(Action::BackUpMembers, 0).await?;
+        Ok(run)
+    }
+
+    async fn take(&mut self, step: &Step) -> Result<()> {
+        self.site.lock().log(format_args!("STEP {step}"));
+        let (must_succeed, accepted) = (self.must_succeed(step.action), self.accepted);
+        let response = self.act(step.action, step.choice).await?;
+        if let Some(seconds) = step.interrupt_s {
+            self.wait(Duration::from_secs(seconds)).await?;
+        } else {
+            self.await_idle().await?;
+            self.check_operation(must_succeed && self.accepted > accepted).await?;
+            self.check_pause().await?;
+            self.check_status(step.action).await?;
+        }
+        let result = format!("{response}; {}", self.summary());
+        self.site.lock().log(&result);
+        ensure!(step.expected.as_ref().is_none_or(|text| result.contains(text)), "unexpected result: {step} gave {result}");
+        Ok(())
+    }
+
+    pub(crate) fn summary(&self) -> String {
+        let [status, reason, health] = ["status", "status_reason", "health_status"].map(|field| text(&self.cluster[field]));
+        let parts = self.cluster["health_status_reason"].as_object().into_iter().flatten();
+        let parts =
+            parts.filter(|(_, state)| !["ok", "True"].contains(&text(state))).map(|(part, state)| format!(" [{part}: {}]", text(state)));
+        format!("{status} ({reason}), {health}{}", String::from_iter(parts))
+    }
+
+    /// Performs an action, and returns the response.
+    pub(crate) async fn act(&mut self, action: Action, choice: usize) -> Result<String> {
+        match action {
+            Action::BackUpMembers => self.back_up().await?,
+            Action::RestoreMembers => {
+                // The manual asks for a backup after each CA rotation, because nothing else holds the new key.
+                if self.backup.2 != self.site.lock().trusted_cas() {
+                    self.back_up().await?;
+                }
+                self.installation.restart(&mut self.member, Some(&self.backup.0)).await?;
+                self.permit(self.backup.1);
+                (self.is_disturbed, self.has_failed) = (true, true);
+            }
+            Action::RestartMember => self.installation.restart(&mut self.member, None).await?,
+            Action::HourPasses => self.skip(Duration::from_secs(3700)).await?,
+            Action::YearsPass => {
+                self.await_idle().await?;
+                let site = self.site.lock();
+                site.clock.skip_days(site.ca_days_left().unwrap_or_default().saturating_sub([20, 400][choice % 2]));
+            }
+            Action::EndFaults => self.site.lock().end_faults(),
+            _ if action > Action::EndFaults => self.is_disturbed |= self.site.lock().inject(action, choice).is_some(),
+            _ => {
+                let Some(request) = requests::of(&self.member, &self.cluster, action, choice).await? else {
+                    return Ok("no target".to_owned());
+                };
+                return self.send(action, &request).await;
+            }
+        }
+        Ok("done".to_owned())
+    }
+
+    async fn back_up(&mut self) -> Result<()> {
+        self.backup = (self.member.back_up().await?, self.permissions, self.site.lock().trusted_cas());
+        Ok(())
+    }
+
+    fn permit(&mut self, permissions: (bool, bool)) {
+        let mut site = self.site.lock();
+        (site.may_pause, site.may_discard, self.permissions) =
+            (site.may_pause || permissions.0, site.may_discard || permissions.1, permissions);
+    }
+
+    pub(crate) async fn send(&mut self, action: Action, (line, body): &Request) -> Result<String> {
+        let restores = action == Action::RestoreSnapshot;
+        let may_pause = action.starts_operation() && (restores || self.site.lock().masters().count() <= 1);
+        let plan = if may_pause { self.member.send(line, body, true).await?.json()["plan"].take() } else { Value::Null };
+        let pauses = plan["api_pause"] != false && plan["servers"].to_string().contains("default-master");
+        let response = self.member.send(line, body, false).await?;
+        ensure!(response.status < 500 || response.status == 503, "a request failed: {line} gave {}", response.json());
+        if response.status < 300 && action.starts_operation() {
+            self.has_failed |= !text(&self.cluster["status"]).ends_with("COMPLETE");
+            self.permit(if action == Action::Retry { self.permissions } else { (pauses, restores) });
+            (self.accepted, self.is_disturbed) = (self.accepted + 1, self.is_disturbed && self.site.lock().is_paused);
+        }
+        if action == Action::Pause {
+            self.wait(POLL).await?;
+            let (line, body) = requests::on_operation(&self.member, "resume").await?;
+            self.member.send(&line, &body, false).await?;
+        }
+        let json = response.json();
+        Ok(format!(
+            "{} {}",
+            response.status,
+            if action == Action::Resync { json.to_string() } else { text(&json["errors"][0]["detail"]).to_owned() }
+        ))
+    }
+
+    async fn tick(&mut self, jump: Duration) -> Result<()> {
+        tokio::time::sleep(MOMENT).await;
+        self.site.lock().pass();
+        nodes::advance(&self.site, &self.member).await?;
+        tokio::time::advance(jump.saturating_sub(MOMENT)).await;
+        let mut site = self.site.lock();
+        site.pass();
+        site.violation.take().map_or(Ok(()), |violation| bail!(violation))
+    }
+
+    pub(crate) async fn wait(&mut self, time: Duration) -> Result<()> {
+        self.pass_time(time, TICK).await
+    }
+
+    /// Waits in longer ticks.
+    pub(crate) async fn skip(&mut self, time: Duration) -> Result<()> {
+        self.await_idle().await?;
+        self.pass_time(time, 2 * TICK).await
+    }
+
+    async fn pass_time(&mut self, time: Duration, jump: Duration) -> Result<()> {
+        let end = Instant::now() + time;
+        while Instant::now() < end {
+            self.tick(jump).await?;
+        }
+        self.cluster = self.member.get(CLUSTER).await?;
+        self.has_failed |= text(&self.cluster["status"]).ends_with("FAILED");
+        Ok(())
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        !text(&self.cluster["status"]).ends_with("IN_PROGRESS")
+    }
+
+    pub(crate) async fn await_idle(&mut self) -> Result<()> {
+        let end = Instant::now() + MAX_OPERATION;
+        self.wait(TICK).await?;
+        while !self.is_idle() {
+            ensure!(Instant::now() < end, "invariant 3, an operation does not end: {}", self.summary());
+            self.wait(2 * TICK).await?;
+        }
+        Ok(())
+    }
+}

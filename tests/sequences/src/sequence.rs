@@ -1,0 +1,192 @@
+//! Sequences of steps: how a seed draws one, and their text form.
+
+use std::{fmt, str::FromStr};
+
+use anyhow::{Context, Error, Result, anyhow};
+use clap::ValueEnum;
+use testkit::RandomSource;
+
+/// The cluster with which a sequence starts. Each has one worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Shape {
+    /// One master with a volume.
+    One,
+    /// The same behind a load balancer.
+    OneBalanced,
+    /// Three masters on three hypervisors.
+    Three,
+    /// Three masters with boot volumes and auto-healing.
+    ThreeHealing,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Action {
+    // Requests that start an operation on workers.
+    Grow,
+    Shrink,
+    ReplaceWorker,
+    AddGroup,
+    DeleteGroup,
+    WorkerFlavor,
+    // Those that reach the masters.
+    ReplaceMaster,
+    MasterFlavor,
+    MasterCount,
+    KubeletOptions,
+    Upgrade,
+    UpgradeToBroken,
+    RotateCa,
+    RestoreSnapshot,
+    Undo,
+    Retry,
+    // Other actions of tenants and operators.
+    Cancel,
+    Pause,
+    Snapshot,
+    BackUpMembers,
+    RestoreMembers,
+    RestartMember,
+    Resync,
+    ResetStatus,
+    HourPasses,
+    YearsPass,
+    EndFaults,
+    // Faults, which last until `EndFaults`.
+    TightQuota,
+    NoHost,
+    NovaDown,
+    NeutronDown,
+    CinderDown,
+    OctaviaDown,
+    SlowCreates,
+    BalancerError,
+    BalancerPending,
+    MembersFail,
+    ComputeDown,
+    DnsDown,
+    ProxyDown,
+    Budget,
+    LockMaster,
+    // Accidents and users' edits, whose effects stay.
+    WorkerDies,
+    MasterDies,
+    EtcdCrashes,
+    MoveFloatingIp,
+    SnapshotVolumes,
+    DeleteBalancer,
+    DeleteRules,
+    AddRoute,
+    AddPoolMember,
+}
+
+impl Action {
+    pub(crate) fn changes_only_workers(self) -> bool {
+        self <= Self::WorkerFlavor
+    }
+
+    pub(crate) fn starts_operation(self) -> bool {
+        self <= Self::Retry
+    }
+
+    pub(crate) fn is_lasting_fault(self) -> bool {
+        (Self::TightQuota..=Self::LockMaster).contains(&self)
+    }
+}
+
+/// Written as `ACTION[/CHOICE][+SECONDS][=TEXT]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Step {
+    pub action: Action,
+    /// Selects among the action's targets or variants.
+    pub choice: usize,
+    /// The next step follows after this many seconds, even if an operation is running.
+    pub interrupt_s: Option<u64>,
+    /// A text that the step's result must contain.
+    pub expected: Option<String>,
+}
+
+/// Written as `SHAPE: STEP; STEP`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Sequence {
+    pub shape: Shape,
+    pub steps: Vec<Step>,
+}
+
+impl Sequence {
+    /// Two pairs of adjacent steps follow from the seed's number, so consecutive seeds cover all ordered pairs. The rest is random.
+    pub(crate) fn draw(seed: usize, length: usize) -> Self {
+        let (mut random, all) = (RandomSource::seeded(seed as u64), Action::value_variants());
+        let mut below = |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap_or_default() % end.max(1);
+        // Faults pile up, and would otherwise leave few operations that get far.
+        let frequent = [Action::EndFaults, Action::Cancel, Action::RestoreMembers, Action::Resync, Action::Upgrade];
+        let requests = all.iter().filter(|action| action.starts_operation());
+        let weighted: Vec<Action> = all.iter().chain(requests).chain(&frequent).chain(&frequent).copied().collect();
+        let mut actions: Vec<Action> = (0..length).map(|_| weighted[below(weighted.len())]).collect();
+        for (half, pair) in actions.chunks_mut(length.div_ceil(2).max(1)).filter(|half| half.len() > 1).zip(2 * seed..) {
+            // The factor is a prime, and spreads the pairs of a short run over all actions.
+            let (at, pair) = (below(half.len() - 1), pair.wrapping_mul(1009));
+            (half[at], half[at + 1]) = (all[pair / all.len() % all.len()], all[pair % all.len()]);
+        }
+        let step = |(at, action): (usize, &Action)| {
+            let next_needs_operation = matches!(actions.get(at + 1), Some(Action::Cancel | Action::Pause | Action::ResetStatus));
+            let interrupt_s = (next_needs_operation || below(4) == 0).then(|| 4 * below(20) as u64);
+            Step { action: *action, choice: below(6), interrupt_s, expected: None }
+        };
+        let steps = actions.iter().enumerate().map(step).collect();
+        Self { steps, shape: Shape::value_variants()[below(Shape::value_variants().len())] }
+    }
+
+    /// Removes and simplifies steps for as long as the sequence `fails`.
+    pub(crate) fn shrink(mut self, fails: impl Fn(&Self) -> bool) -> Self {
+        let edits: [fn(&mut Vec<Step>, usize); 2] = [|steps, at| drop(steps.remove(at)), |steps, at| steps[at].interrupt_s = None];
+        for edit in edits {
+            for at in (0..self.steps.len()).rev() {
+                let mut simpler = self.clone();
+                edit(&mut simpler.steps, at);
+                if simpler != self && fails(&simpler) {
+                    self = simpler;
+                }
+            }
+        }
+        self
+    }
+}
+
+fn name(value: &impl ValueEnum) -> String {
+    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&name(&self.action))?;
+        (self.choice > 0).then(|| write!(f, "/{}", self.choice)).transpose()?;
+        self.interrupt_s.iter().try_for_each(|seconds| write!(f, "+{seconds}"))?;
+        self.expected.iter().try_for_each(|text| write!(f, "={text}"))
+    }
+}
+
+impl fmt::Display for Sequence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", name(&self.shape), Vec::from_iter(self.steps.iter().map(Step::to_string)).join("; "))
+    }
+}
+
+fn suffix<T: FromStr>(text: &mut &str, separator: char) -> Result<Option<T>> {
+    let Some((rest, suffix)) = text.split_once(separator) else { return Ok(None) };
+    *text = rest;
+    suffix.parse().map(Some).map_err(|_| anyhow!("{suffix:?} is not a number"))
+}
+
+impl FromStr for Sequence {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        let (shape, steps) = text.split_once(':').context("expected SHAPE: STEP; STEP")?;
+        let step = |mut text: &str| {
+            let (expected, interrupt_s, choice) = (suffix(&mut text, '=')?, suffix(&mut text, '+')?, suffix(&mut text, '/')?);
+            Ok(Step { action: Action::from_str(text, false).map_err(Error::msg)?, choice: choice.unwrap_or(0), interrupt_s, expected })
+        };
+        let steps = steps.split(';').map(str::trim).filter(|step| !step.is_empty()).map(step).collect::<Result<_>>()?;
+        Ok(Self { shape: Shape::from_str(shape.trim(), false).map_err(Error::msg)?, steps })
+    }
+}

@@ -1,0 +1,111 @@
+//! etcd's members, quorum and data. The refusals are those of `mayAddMember` and `mayRemoveMember` in `server/etcdserver/server.go`.
+
+use std::collections::BTreeMap;
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use testkit::backend::{kubernetes::Kubernetes, world::Answer};
+
+use super::{Site, nodes::Guest, text};
+
+const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
+
+#[derive(Default)]
+pub(crate) struct Etcd {
+    /// The server and the volume of each member, by its address.
+    members: BTreeMap<String, (String, String)>,
+    /// The minor version of Kubernetes that all masters have reached. No earlier one can read the data.
+    minor: String,
+    /// The bytes of a snapshot are its index in this list.
+    snapshots: Vec<(Kubernetes, String)>,
+}
+
+impl Site {
+    pub(super) fn runs_etcd(&self, guest: &Guest) -> bool {
+        let is_member = self.etcd.members.get(&guest.address).is_some_and(|(server, _)| *server == guest.server);
+        is_member && guest.is_running && !guest.is_deleted && !guest.etcd_has_crashed
+    }
+
+    fn active_members(&self) -> usize {
+        self.guests.values().filter(|guest| self.runs_etcd(guest)).count()
+    }
+
+    pub(crate) fn has_quorum(&self) -> bool {
+        2 * self.active_members() > self.etcd.members.len()
+    }
+
+    pub(crate) fn has_data(&self) -> bool {
+        self.etcd.members.values().any(|(server, volume)| {
+            self.guests.get(server).is_some_and(|guest| !guest.is_deleted)
+                || self.cloud.resources.find("volumes", volume).is_some_and(|volume| volume["status"] != "deleting")
+        })
+    }
+
+    pub(super) fn remove_member(&mut self, address: &str) -> Result<(), String> {
+        let is_active = self.guests.values().any(|guest| guest.address == address && self.runs_etcd(guest));
+        if !self.has_quorum() || (is_active && 2 * (self.active_members() - 1) < self.etcd.members.len()) {
+            return Err(UNHEALTHY.to_owned());
+        }
+        self.etcd.members.remove(address);
+        Ok(())
+    }
+
+    /// Starts a master's member, as `start_control_plane` in the boot script does.
+    pub(super) fn start_member(&mut self, guest: &Guest, snapshot: Option<usize>) -> Result<(), String> {
+        let volume = guest.setting("VOLUME");
+        if self
+            .guests
+            .values()
+            .any(|other| other.server != guest.server && other.is_running && !volume.is_empty() && other.setting("VOLUME") == volume)
+        {
+            self.violate(format!("invariant 1, two servers write to etcd's volume: {}", guest.name));
+        }
+        match guest.setting("START") {
+            "init" if !self.etcd.members.is_empty() => self.violate(format!("invariant 1, an empty etcd was started: {}", guest.name)),
+            "join" if self.active_members() < self.etcd.members.len() => return Err(UNHEALTHY.to_owned()),
+            "restore" if self.etcd.members.get(&guest.address).is_none_or(|(_, own)| own.is_empty() || own != volume) => {
+                return Err("the only master has lost its etcd data".to_owned());
+            }
+            "snapshot" => {
+                if !self.may_discard {
+                    self.violate(format!("invariant 1, a snapshot was restored unasked: {}", guest.name));
+                }
+                (self.kubernetes, self.etcd.minor) =
+                    snapshot.and_then(|index| self.etcd.snapshots.get(index)).ok_or("the snapshot is damaged")?.clone();
+                self.kubernetes.compact();
+                self.etcd.members.clear();
+                self.forget_masters();
+            }
+            _ => {}
+        }
+        if guest.minor() < self.etcd.minor.as_str() {
+            self.violate(format!("invariant 5, a master was downgraded: {} has {} after {}", guest.name, guest.version, self.etcd.minor));
+        }
+        self.etcd.members.insert(guest.address.clone(), (guest.server.clone(), volume.to_owned()));
+        let minors = self.etcd.members.values().filter_map(|(server, _)| self.guests.get(server)).map(Guest::minor);
+        self.etcd.minor = minors.min().unwrap_or_default().to_owned();
+        Ok(())
+    }
+
+    /// Responds as etcd's JSON gateway. A member's ID is its address.
+    pub(super) fn call_etcd(&mut self, path: &str, body: &Value) -> Answer {
+        let result = match path {
+            "/v3/cluster/member/list" => {
+                let member = |address: &String| json!({"ID": address, "peerURLs": [format!("https://{address}:2380")]});
+                Ok(json!({"members": Value::from_iter(self.etcd.members.keys().map(member))}))
+            }
+            "/v3/cluster/member/remove" => self
+                .on_our_behalf(&format!("etcd removes {}", body["ID"]), |site| site.remove_member(text(&body["ID"])))
+                .map(|()| json!({})),
+            "/v3/maintenance/snapshot" => {
+                let (bytes, line) =
+                    (self.etcd.snapshots.len().to_string(), |blob: &[u8]| json!({"result": {"blob": STANDARD.encode(blob)}}));
+                self.etcd.snapshots.push((self.kubernetes.clone(), self.etcd.minor.clone()));
+                Ok(format!("{}\n{}\n", line(bytes.as_bytes()), line(&Sha256::digest(&bytes))).into())
+            }
+            _ => Err(format!("{path} is not simulated")),
+        };
+        result.map_or_else(|message| Answer::plain(503, json!({"message": message})), |body| Answer::plain(200, body))
+    }
+}

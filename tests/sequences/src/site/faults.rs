@@ -1,0 +1,109 @@
+//! Faults of the cloud and the cluster, and users' edits in the cloud.
+
+use serde_json::{Value, json};
+use testkit::backend::cloud::{Fault, Quirk, Service};
+
+use super::{Site, network::USER_MEMBER, text};
+use crate::sequence::Action;
+
+impl Site {
+    /// Returns `None` if the site has nothing that the action applies to.
+    pub(crate) fn inject(&mut self, action: Action, choice: usize) -> Option<()> {
+        let outage = Fault::Error(503, "Service Unavailable");
+        match action {
+            // Room for nothing, for one small server, or for less than exists.
+            Action::TightQuota => drop(self.cloud.quotas.insert("cores", (self.cloud.used_cores() + [1, 3, 0][choice % 3]).max(2) - 1)),
+            Action::NoHost => {
+                let used = Vec::from_iter(self.cloud.resources.list("servers").iter().map(|server| server["flavorRef"].clone()));
+                self.cloud
+                    .resources
+                    .all("flavors")
+                    .iter_mut()
+                    .for_each(|flavor| flavor["no_host"] = (!used.contains(&flavor["id"])).into());
+            }
+            Action::NovaDown => self.cloud.faults.inject(Service::Nova, outage),
+            Action::NeutronDown => self.cloud.faults.inject(Service::Neutron, outage),
+            Action::CinderDown => self.cloud.faults.inject(Service::Cinder, outage),
+            Action::OctaviaDown => self.cloud.faults.inject(Service::Octavia, outage),
+            Action::MembersFail => drop(self.cloud.quirks.insert(Quirk::MembersFail)),
+            Action::ComputeDown | Action::LockMaster | Action::MasterDies | Action::EtcdCrashes => self.harm_node(action, choice, true)?,
+            Action::WorkerDies | Action::MoveFloatingIp => self.harm_node(action, choice, false)?,
+            Action::SnapshotVolumes => {
+                for volume in self.cloud.resources.list("volumes").to_vec().iter().filter(|volume| volume["status"] == "in-use") {
+                    self.cloud.resources.add("snapshots", json!({"volume_id": volume["id"]}));
+                    self.protected.push(("volumes", text(&volume["id"]).to_owned()));
+                }
+            }
+            Action::DeleteBalancer => {
+                let id = text(&self.balancer()?["id"]).to_owned();
+                self.cloud.destroy("loadbalancers", &id);
+            }
+            Action::DeleteRules => self.cloud.retain_rules(|rule| rule["port_range_min"] != [6443, 22][choice % 2]),
+            Action::AddRoute => {
+                self.cloud.resources.all("routers").first_mut()?["routes"] =
+                    json!([{"destination": "198.51.100.0/24", "nexthop": "10.0.0.9"}]);
+            }
+            Action::AddPoolMember if !self.pool_has_user_member() => {
+                let members = self.cloud.resources.all("loadbalancers").first_mut()?["members"].as_array_mut()?;
+                members.push(json!({"address": USER_MEMBER, "protocol_port": 6443}));
+            }
+            _ => {}
+        }
+        self.faults.extend(action.is_lasting_fault().then_some(action));
+        self.pass();
+        Some(())
+    }
+
+    fn harm_node(&mut self, action: Action, choice: usize, is_master: bool) -> Option<()> {
+        let nodes = Vec::from_iter(self.nodes().filter(|node| node.is_master == is_master));
+        let id = nodes.get(choice.checked_rem(nodes.len())?)?.server.clone();
+        let (guest, server) = (self.guests.get_mut(&id)?, self.cloud.resources.find_mut("servers", &id)?);
+        match action {
+            Action::ComputeDown => (guest.compute_is_down, server["compute_is_down"]) = (true, true.into()),
+            Action::LockMaster => server["locked"] = true.into(),
+            Action::EtcdCrashes => guest.etcd_has_crashed = true,
+            Action::MoveFloatingIp => {
+                let (port, own) = (server["networks"][0]["port"].clone(), self.cloud.add_port(json!({"name": "of the user"})));
+                self.protected.push(("ports", text(&own["id"]).to_owned()));
+                let address = self.cloud.resources.all("floatingips").iter_mut().find(|address| address["port_id"] == port)?;
+                address["port_id"] = own["id"].clone();
+                self.protected.push(("floatingips", text(&address["id"]).to_owned()));
+            }
+            // The guest hangs without Nova's knowledge, or a user deletes its server.
+            _ => {
+                guest.is_running = false;
+                if choice >= 3 {
+                    self.cloud.destroy("servers", &id);
+                }
+            }
+        }
+        Some(())
+    }
+
+    fn set_balancer_status(&mut self, from: &[&str], to: &str) {
+        let all = self.cloud.resources.all("loadbalancers").iter_mut().map(|balancer| &mut balancer["provisioning_status"]);
+        all.filter(|status| from.contains(&text(status))).for_each(|status| *status = to.into());
+    }
+
+    pub(super) fn hold_balancer_status(&mut self) {
+        for (fault, status) in [(Action::BalancerError, "ERROR"), (Action::BalancerPending, "PENDING_UPDATE")] {
+            if self.faults.contains(&fault) {
+                self.set_balancer_status(&["ACTIVE"], status);
+            }
+        }
+    }
+
+    pub(crate) fn end_faults(&mut self) {
+        self.faults.clear();
+        self.cloud.faults.clear();
+        self.cloud.quotas.clear();
+        self.cloud.quirks.clear();
+        self.set_balancer_status(&["ERROR", "PENDING_UPDATE"], "ACTIVE");
+        for (kind, field) in [("flavors", "no_host"), ("servers", "locked")] {
+            self.cloud.resources.all(kind).iter_mut().for_each(|resource| resource[field] = Value::Bool(false));
+        }
+        self.guests.values_mut().for_each(|guest| guest.compute_is_down = false);
+        self.cloud.start_computes();
+        self.pass();
+    }
+}

@@ -1,0 +1,90 @@
+//! Keeps the objects in Kubernetes as kubelets and controllers would, without their delays.
+
+use serde_json::{Value, json};
+
+use super::{Site, nodes::Guest, text};
+use crate::sequence::Action;
+
+const MASTER: &str = "node-role.kubernetes.io/control-plane";
+const BUDGET: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets/shop";
+const DNS: &str = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices/kube-dns";
+const PROXY: &str = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy";
+
+fn readiness(is_ready: bool) -> Value {
+    json!({"status": {"conditions": [{"type": "Ready", "status": if is_ready { "True" } else { "Unknown" }}]}})
+}
+
+fn etcd_pod(node: &str) -> String {
+    format!("/api/v1/namespaces/kube-system/pods/etcd-{node}")
+}
+
+/// Whether a merge patch would change nothing.
+fn includes(object: &Value, patch: &Value) -> bool {
+    patch.as_object().map_or(object == patch, |fields| fields.iter().all(|(name, value)| includes(&object[name], value)))
+}
+
+impl Site {
+    /// Creates a guest's Node, and the mirror pod of its etcd or a pod of the tenant.
+    pub(super) fn register(&mut self, guest: &Guest) {
+        let Guest { name, server, address, version, .. } = guest;
+        let node = json!({
+            "metadata": {"uid": server, "labels": if guest.is_master { json!({MASTER: ""}) } else { guest.labels() }},
+            "spec": {"providerID": format!("openstack:///{server}")},
+            "status": {"addresses": [{"type": "InternalIP", "address": address}], "nodeInfo": {"bootID": server, "kubeletVersion": version}},
+        });
+        self.kubernetes.set(&format!("/api/v1/nodes/{name}"), node);
+        let (path, metadata) = match guest.is_master {
+            true => (etcd_pod(name), json!({"labels": {"component": "etcd"}, "annotations": {"kubernetes.io/config.mirror": server}})),
+            false => (format!("/api/v1/namespaces/default/pods/shop-{name}"), json!({"labels": {"app": "shop"}})),
+        };
+        self.kubernetes.set(&path, json!({"metadata": metadata, "spec": {"nodeName": name}}));
+    }
+
+    pub(super) fn forget_masters(&mut self) {
+        for node in self.kubernetes.list("/api/v1/nodes").iter().filter(|node| node["metadata"]["labels"][MASTER].is_string()) {
+            self.kubernetes.remove(&format!("/api/v1/nodes/{}", text(&node["metadata"]["name"])));
+        }
+    }
+
+    fn ensure(&mut self, path: &str, patch: &Value) {
+        if !includes(&self.kubernetes.get(path), patch) {
+            self.kubernetes.patch(path, patch);
+        }
+    }
+
+    pub(super) fn report_to_kubernetes(&mut self) {
+        let guests = self.guests.values().map(|guest| (guest.is_running && !guest.is_deleted, self.runs_etcd(guest)));
+        let inputs = format!("{} {:?} {:?}", self.kubernetes.version(), self.faults, Vec::from_iter(guests));
+        if !self.has_quorum() || std::mem::replace(&mut self.reported, inputs) == self.reported {
+            return;
+        }
+        let nodes = self.kubernetes.list("/api/v1/nodes");
+        for metadata in nodes.iter().map(|node| &node["metadata"]) {
+            let (name, guest) = (text(&metadata["name"]), self.guests.get(text(&metadata["uid"])));
+            let (is_up, has_etcd) = guest.map_or((false, false), |guest| (guest.is_running && !guest.is_deleted, self.runs_etcd(guest)));
+            self.ensure(&format!("/api/v1/nodes/{name}"), &readiness(is_up));
+            if metadata["labels"][MASTER].is_string() {
+                self.ensure(&etcd_pod(name), &readiness(has_etcd));
+            }
+            if let Some(guest) = self.guests.get_mut(text(&metadata["uid"])) {
+                guest.notice_rotation(text(&metadata["annotations"]["jeroboam.rotation"]));
+            }
+        }
+        for pod in self.kubernetes.list("/api/v1/pods") {
+            let metadata = &pod["metadata"];
+            if metadata["deletionTimestamp"].is_string() || nodes.iter().all(|node| node["metadata"]["name"] != pod["spec"]["nodeName"]) {
+                self.kubernetes.remove(&format!("/api/v1/namespaces/{}/pods/{}", text(&metadata["namespace"]), text(&metadata["name"])));
+            }
+        }
+        let [dns, proxy, evictions] = [Action::DnsDown, Action::ProxyDown, Action::Budget].map(|fault| !self.faults.contains(&fault));
+        self.ensure(
+            DNS,
+            &json!({"metadata": {"labels": {"kubernetes.io/service-name": "kube-dns"}}, "endpoints": [{"conditions": {"ready": dns}}]}),
+        );
+        self.ensure(PROXY, &json!({"status": {"desiredNumberScheduled": nodes.len(), "numberReady": if proxy { nodes.len() } else { 0 }}}));
+        self.ensure(
+            BUDGET,
+            &json!({"spec": {"selector": {"matchLabels": {"app": "shop"}}, "minAvailable": if evictions { 0 } else { 1000 }}}),
+        );
+    }
+}

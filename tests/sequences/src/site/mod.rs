@@ -1,0 +1,198 @@
+//! The world outside the product: the cloud, the guests on its servers, and their Kubernetes.
+//!
+//! It knows the product only by its calls, and judges each of them ([`Site::on_our_behalf`]).
+
+mod clock;
+mod etcd;
+mod faults;
+mod kubelets;
+mod network;
+pub(crate) mod nodes;
+mod transport;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use serde_json::{Value, json};
+use testkit::backend::{
+    cloud::{Cloud, Pace, Scope, describe_token},
+    kubernetes::Kubernetes,
+};
+use tokio_util::sync::CancellationToken;
+
+use self::{clock::Clock, etcd::Etcd, nodes::Guest};
+use crate::sequence::Action;
+
+/// The images with their versions. Each has a template of the same name.
+pub(crate) const IMAGES: [(&str, &str); 4] = [("old", "v1.33.6"), ("new", "v1.34.2"), ("patched", "v1.34.3"), (BROKEN, "v1.34.4")];
+/// The image whose kubelet does not start.
+pub(crate) const BROKEN: &str = "broken";
+pub(crate) const FLAVORS: [(&str, u64); 3] = [("small", 2), ("medium", 4), ("large", 8)];
+/// The duration of the cloud's actions.
+const ACTION_NS: u64 = 3_000_000_000;
+
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+pub(crate) fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(crate) struct Site {
+    pub clock: Arc<Clock>,
+    pub cloud: Cloud,
+    /// By the ID of their server.
+    pub guests: BTreeMap<String, Guest>,
+    pub etcd: Etcd,
+    pub faults: BTreeSet<Action>,
+    /// Whether the plan of an unfinished operation has announced that the API stops.
+    pub may_pause: bool,
+    /// Whether the user has asked for the cluster's data to be replaced or deleted.
+    pub may_discard: bool,
+    /// Whether the product has stopped the API, and it has not returned.
+    pub is_paused: bool,
+    /// The first violation of an invariant.
+    pub violation: Option<String>,
+    /// The collections and IDs of the resources that must never be deleted.
+    pub protected: Vec<(&'static str, String)>,
+    kubernetes: Kubernetes,
+    /// The API's address in the subnet, and its floating IP.
+    endpoint: (String, String),
+    /// The server and the CA key behind the open connections, and the token that closes them.
+    connections: (Option<(String, String)>, CancellationToken),
+    /// The inputs of the kubelets' last reports. Most ticks change none.
+    reported: String,
+    last_cas: String,
+    is_verbose: bool,
+}
+
+#[derive(Clone)]
+pub(crate) struct SharedSite(Arc<Mutex<Site>>);
+
+impl fmt::Debug for SharedSite {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SharedSite")
+    }
+}
+
+impl SharedSite {
+    pub(crate) fn new(hosts: usize, is_verbose: bool) -> Self {
+        let (mut cloud, mut kubernetes) = (Cloud::with_all_services(), Kubernetes::default());
+        (cloud.hosts, kubernetes.page_size) = (hosts, 500);
+        cloud.identity.add_token("demo", describe_token("demo", Scope::Project("demo"), &["member"]));
+        cloud.resources.add("networks", json!({"name": "public", "router:external": true}));
+        for (name, version) in IMAGES {
+            cloud.resources.add("images", json!({"name": name, "os_distro": "ubuntu", "kube_version": version, "status": "active"}));
+        }
+        for (name, cores) in FLAVORS {
+            cloud.resources.add("flavors", json!({"name": name, "vcpus": cores, "ram": 2048 * cores, "disk": 20}));
+        }
+        kubernetes.set_nodes(&[]);
+        Self(Arc::new(Mutex::new(Site {
+            clock: Arc::default(),
+            cloud,
+            guests: BTreeMap::new(),
+            etcd: Etcd::default(),
+            faults: BTreeSet::new(),
+            may_pause: false,
+            may_discard: false,
+            is_paused: false,
+            violation: None,
+            protected: Vec::new(),
+            kubernetes,
+            endpoint: Default::default(),
+            connections: Default::default(),
+            reported: String::new(),
+            last_cas: String::new(),
+            is_verbose,
+        })))
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Site> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Site {
+    pub(crate) fn log(&self, line: impl fmt::Display) {
+        if self.is_verbose {
+            println!("{:5} {line}", self.clock.elapsed().as_secs());
+        }
+    }
+
+    fn violate(&mut self, message: String) {
+        self.violation.get_or_insert(message);
+    }
+
+    /// Runs a call of the product or a part of its scripts, and checks invariants 1 and 2.
+    fn on_our_behalf<T>(&mut self, call: &str, effect: impl FnOnce(&mut Self) -> T) -> T {
+        let state = |site: &Self| [site.api_works(), site.has_quorum(), site.has_data(), site.pool_has_user_member()];
+        let (before, result) = (state(self), effect(self));
+        self.follow_servers();
+        let after = state(self);
+        let [api, quorum, data, member] = [0, 1, 2, 3].map(|part| before[part] && !after[part]);
+        self.log(format_args!("  {call}"));
+        self.is_paused |= api;
+        if data && !self.may_discard {
+            self.violate(format!("invariant 1, etcd's data was destroyed: {call}"));
+        }
+        if (api || quorum) && !self.may_pause {
+            self.violate(format!("invariant 1, {}: {call}", if quorum { "etcd lost its quorum" } else { "the API was cut off" }));
+        }
+        if member || self.protected.iter().any(|(kind, id)| self.cloud.resources.find(kind, id).is_none()) {
+            self.violate(format!("invariant 2, a user's resource was deleted: {call}"));
+        }
+        result
+    }
+
+    /// Lets the cloud and the cluster catch up with the clock.
+    pub(crate) fn pass(&mut self) {
+        self.cloud.pass(Pace { now: self.clock.elapsed().as_nanos().try_into().unwrap_or(u64::MAX), takes: ACTION_NS, fails: false });
+        self.hold_balancer_status();
+        self.follow_servers();
+        self.is_paused &= !self.api_works();
+        self.report_to_kubernetes();
+    }
+
+    fn follow_servers(&mut self) {
+        self.update_guests();
+        let serving = self.serving_master().map(|guest| (guest.server.clone(), guest.file("ca.key").to_owned()));
+        if serving != self.connections.0 {
+            std::mem::replace(&mut self.connections, (serving, CancellationToken::new())).1.cancel();
+        }
+    }
+
+    /// The guests that have joined and whose servers exist.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &Guest> {
+        self.guests.values().filter(|guest| guest.has_joined && !guest.is_deleted)
+    }
+
+    pub(crate) fn masters(&self) -> impl Iterator<Item = &Guest> {
+        self.nodes().filter(|guest| guest.is_master)
+    }
+
+    /// The last bundle of CAs that a rotation has given a node.
+    pub(crate) fn trusted_cas(&self) -> String {
+        self.last_cas.clone()
+    }
+
+    pub(crate) fn nodes_work(&self) -> bool {
+        self.api_works() && self.nodes().all(|node| node.is_running && (!node.is_master || self.runs_etcd(node)))
+    }
+
+    /// Names a part of the cluster that does not work, of those that its API can tell.
+    pub(crate) fn defect(&self) -> Option<&'static str> {
+        let defects = [
+            (!self.api_works(), "the API is down"),
+            (!self.nodes_work(), "a node or its etcd is down"),
+            (self.faults.contains(&Action::DnsDown), "DNS is down"),
+            (self.faults.contains(&Action::ProxyDown), "kube-proxy is down"),
+            (self.ca_days_left().is_some_and(|days| days < 25), "the CA is about to expire"),
+        ];
+        defects.into_iter().find_map(|(applies, defect)| applies.then_some(defect))
+    }
+}

@@ -1,0 +1,59 @@
+//! The path from the API's floating IP to a master.
+
+use serde_json::Value;
+
+use super::{Site, items, nodes::Guest, text};
+
+/// The address of the pool member that a user adds.
+pub(super) const USER_MEMBER: &str = "198.51.100.7";
+
+impl Site {
+    pub(super) fn balancer(&self) -> Option<&Value> {
+        self.cloud.resources.list("loadbalancers").iter().find(|balancer| balancer["vip_address"] == self.endpoint.0)
+    }
+
+    fn pool(&self) -> impl Iterator<Item = &Value> {
+        self.balancer().into_iter().flat_map(|balancer| items(&balancer["members"]))
+    }
+
+    fn forwards_to(&self, master: &Guest) -> bool {
+        master.address == self.endpoint.0
+            || self.pool().any(|member| member["address"] == master.address && member["provisioning_status"] != "ERROR")
+    }
+
+    /// The master that answers the nodes. A load balancer in `ERROR` keeps forwarding, as after the loss of one of two amphorae.
+    pub(super) fn internal_master(&self) -> Option<&Guest> {
+        let mut rules = self.cloud.resources.list("security_groups").iter().flat_map(|group| items(&group["security_group_rules"]));
+        let is_open = self.has_quorum() && rules.any(|rule| rule["port_range_min"] == 6443);
+        self.masters().find(|master| is_open && self.runs_etcd(master) && self.forwards_to(master))
+    }
+
+    /// The master that answers users and members.
+    pub(crate) fn serving_master(&self) -> Option<&Guest> {
+        let address = self.cloud.resources.list("floatingips").iter().find(|address| address["floating_ip_address"] == self.endpoint.1)?;
+        let port = self.cloud.resources.find("ports", text(&address["port_id"]))?;
+        self.internal_master().filter(|_| port["fixed_ips"][0]["ip_address"] == self.endpoint.0)
+    }
+
+    pub(crate) fn api_works(&self) -> bool {
+        self.serving_master().is_some()
+    }
+
+    /// Whether the API could fail over to every master.
+    pub(crate) fn balancer_is_sound(&self) -> bool {
+        self.balancer().is_none_or(|balancer| balancer["provisioning_status"] != "ERROR")
+            && self.masters().all(|master| self.forwards_to(master))
+    }
+
+    pub(super) fn pool_has_user_member(&self) -> bool {
+        self.pool().any(|member| member["address"] == USER_MEMBER)
+    }
+
+    /// Fixes the API's addresses, as the first master's certificates do.
+    pub(super) fn set_endpoint(&mut self, fixed: &str) -> Option<()> {
+        let port = self.cloud.resources.list("ports").iter().find(|port| port["fixed_ips"][0]["ip_address"] == fixed)?;
+        let address = self.cloud.resources.list("floatingips").iter().find(|address| address["port_id"] == port["id"])?;
+        self.endpoint = (fixed.to_owned(), text(&address["floating_ip_address"]).to_owned());
+        Some(())
+    }
+}

@@ -1,0 +1,196 @@
+//! The guests on the cluster's servers. They speak the join route, and act on the settings and files of their scripts.
+
+use std::{collections::BTreeMap, io::Read, sync::Arc};
+
+use anyhow::Result;
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
+
+use super::{BROKEN, SharedSite, Site, items, text};
+use crate::member::{Member, Response};
+
+/// The ticks for which a script repeats a step that fails.
+const PATIENCE: u32 = 8;
+
+#[derive(Clone, Default, PartialEq)]
+enum Phase {
+    #[default]
+    Fetching,
+    /// Holds the failed tries.
+    Booting(u32),
+    Reporting(Result<(), String>),
+    Rotating,
+    Idle,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Guest {
+    pub server: String,
+    pub name: String,
+    pub address: String,
+    pub image: String,
+    pub version: String,
+    pub flavor: String,
+    pub host: String,
+    pub is_master: bool,
+    pub is_running: bool,
+    pub has_joined: bool,
+    /// Whether Nova has dropped its server. It still runs if `nova-compute` is down.
+    pub(super) is_deleted: bool,
+    pub(super) compute_is_down: bool,
+    pub(super) etcd_has_crashed: bool,
+    token: String,
+    phase: Phase,
+    /// The here-documents of its scripts by name; the settings are `take`.
+    files: Arc<BTreeMap<String, String>>,
+    /// The last annotation that has announced a CA rotation.
+    rotation: String,
+}
+
+impl Guest {
+    pub(super) fn file(&self, name: &str) -> &str {
+        self.files.get(name).map_or("", String::as_str)
+    }
+
+    pub(super) fn setting(&self, name: &str) -> &str {
+        self.file("take").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
+    }
+
+    pub(super) fn minor(&self) -> &str {
+        self.version.rsplit_once('.').unwrap_or_default().0
+    }
+
+    pub(super) fn labels(&self) -> Value {
+        let config: Value = serde_json::from_str(self.file("join.yaml").trim_start_matches("---")).unwrap_or_default();
+        let flags = items(&config["nodeRegistration"]["kubeletExtraArgs"]).iter().filter(|flag| flag["name"] == "node-labels");
+        flags.flat_map(|flag| text(&flag["value"]).split(',')).filter_map(|label| label.split_once('=')).collect()
+    }
+
+    pub(super) fn notice_rotation(&mut self, annotation: &str) {
+        if self.phase == Phase::Idle && !annotation.is_empty() && annotation != self.rotation {
+            (self.phase, self.rotation) = (Phase::Rotating, annotation.to_owned());
+        }
+    }
+
+    fn read_script(&mut self, script: &[u8]) {
+        for (command, content) in String::from_utf8_lossy(script).split("\nEND\n").filter_map(|part| part.rsplit_once(" <<'END'\n")) {
+            Arc::make_mut(&mut self.files).insert(command.rsplit([' ', '\n']).next().unwrap_or_default().to_owned(), content.to_owned());
+        }
+        self.name = format!("{}-{:0>6}", self.setting("PREFIX"), self.setting("NUMBER"));
+        (self.address, self.is_master) = (self.setting("ADDRESS").to_owned(), self.setting("PREFIX") == "master");
+    }
+
+    async fn send(&self, member: &Member, mut body: Value) -> Result<Response> {
+        let token = if self.phase == Phase::Rotating { format!("{}.{}", self.setting("CLUSTER"), self.server) } else { self.token.clone() };
+        (body["token"], body["claim"]) = (token.into(), self.server.clone().into());
+        member.send("POST /v1/join", &body, false).await
+    }
+
+    async fn fetch_snapshot(&self, member: &Member) -> Result<Option<usize>> {
+        let (part, mut bytes) = (self.send(member, json!({"part": 0})).await?, Vec::new());
+        let length = flate2::read::GzDecoder::new(&part.body[..]).read_to_end(&mut bytes).unwrap_or_default();
+        Ok(String::from_utf8_lossy(&bytes[..length.saturating_sub(32)]).parse().ok())
+    }
+}
+
+impl Site {
+    fn guest_of(&self, server: &Value) -> Option<Guest> {
+        let user_data: Value =
+            serde_json::from_slice(STANDARD.decode(text(&server["user_data"])).ok()?.strip_prefix(b"#cloud-config")?).ok()?;
+        let token = items(&user_data["write_files"]).iter().find(|file| file["path"] == "/etc/jeroboam/join.token")?;
+        let volume = self.cloud.resources.find("volumes", text(&server["block_device_mapping_v2"][0]["uuid"]));
+        let image = self
+            .cloud
+            .resources
+            .find("images", text(volume.map_or(&server["imageRef"], |volume| &volume["volume_image_metadata"]["image_id"])))?;
+        let fields = [
+            &server["id"],
+            &token["content"],
+            &image["name"],
+            &image["kube_version"],
+            &server["flavor"]["original_name"],
+            &server["hostId"],
+        ];
+        let [server, token, image, version, flavor, host] = fields.map(|field| text(field).to_owned());
+        Some(Guest { server, token, image, version, flavor, host, is_running: true, ..Guest::default() })
+    }
+
+    pub(super) fn update_guests(&mut self) {
+        let is_new = |server: &&Value| server["status"] == "ACTIVE" && !self.guests.contains_key(text(&server["id"]));
+        let new = Vec::from_iter(self.cloud.resources.list("servers").iter().filter(is_new).filter_map(|server| self.guest_of(server)));
+        self.guests.extend(new.into_iter().map(|guest| (guest.server.clone(), guest)));
+        self.guests.retain(|id, guest| {
+            let server = self.cloud.resources.find("servers", id);
+            guest.is_deleted = server.is_none_or(|server| server["OS-EXT-STS:task_state"] == "deleting");
+            guest.is_running &= guest.compute_is_down || (!guest.is_deleted && server.is_some_and(|server| server["status"] == "ACTIVE"));
+            guest.is_running || server.is_some()
+        });
+    }
+
+    fn boot(&mut self, guest: &Guest, snapshot: Option<usize>) -> Result<(), String> {
+        if guest.is_master && guest.setting("START") == "join" {
+            guest.setting("PREDECESSORS").split(' ').chain([guest.address.as_str()]).try_for_each(|address| self.remove_member(address))?;
+        }
+        if guest.image == BROKEN {
+            return Err("the kubelet does not start".to_owned());
+        }
+        if guest.is_master {
+            self.start_member(guest, snapshot)?;
+        } else if self
+            .internal_master()
+            .is_none_or(|master| !guest.file("ca.crt").contains(master.file("ca.crt").lines().nth(1).unwrap_or_default()))
+        {
+            return Err("kubeadm cannot reach or verify the API".to_owned());
+        } else if self.nodes().any(|other| other.name == guest.name && other.is_running) {
+            return Err("a Node with this name is Ready".to_owned());
+        }
+        if guest.is_master && guest.setting("START") == "init" {
+            self.set_endpoint(Some(guest.setting("BALANCER")).filter(|address| !address.is_empty()).unwrap_or(&guest.address));
+        }
+        self.register(guest);
+        self.guests.entry(guest.server.clone()).and_modify(|guest| guest.has_joined = true);
+        self.report_to_kubernetes();
+        Ok(())
+    }
+}
+
+/// Lets each guest take the next step of its script.
+pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
+    let is_active = |guest: &&Guest| guest.is_running && !guest.is_deleted && guest.phase != Phase::Idle;
+    let active = Vec::from_iter(site.lock().guests.values().filter(is_active).cloned());
+    for guest in active {
+        let response = match &guest.phase {
+            Phase::Fetching => Some(guest.send(member, json!({"kubeadm_version": guest.version})).await?),
+            Phase::Reporting(result) => {
+                Some(guest.send(member, json!({"succeeded": result.is_ok(), "reason": result.as_ref().err()})).await?)
+            }
+            Phase::Rotating => Some(guest.send(member, json!({"reason": guest.file("phase")})).await?),
+            Phase::Booting(_) | Phase::Idle => None,
+        };
+        let next = match (&guest.phase, response.as_ref().map(|response| response.status)) {
+            (Phase::Fetching, Some(200)) => Phase::Booting(0),
+            (Phase::Fetching, Some(400)) | (Phase::Reporting(_), Some(204 | 401)) | (Phase::Rotating, Some(401)) => Phase::Idle,
+            (Phase::Booting(tries), _) => {
+                let snapshot = if guest.setting("START") == "snapshot" { guest.fetch_snapshot(member).await? } else { None };
+                let call =
+                    format!("{} boots ({}, {}, {}, {})", guest.name, guest.setting("START"), guest.image, guest.flavor, guest.server);
+                match site.lock().on_our_behalf(&call, |site| site.boot(&guest, snapshot)) {
+                    Err(_) if *tries < PATIENCE && guest.image != BROKEN => Phase::Booting(tries + 1),
+                    result => Phase::Reporting(result),
+                }
+            }
+            (phase, _) => phase.clone(),
+        };
+        let Site { guests, last_cas, .. } = &mut *site.lock();
+        guests.entry(guest.server).and_modify(|guest| {
+            if let Some(script) = response.filter(|response| response.status == 200) {
+                guest.read_script(&script.body);
+                if guest.phase == Phase::Rotating {
+                    guest.file("ca.crt").clone_into(last_cas);
+                }
+            }
+            guest.phase = next;
+        });
+    }
+    Ok(())
+}

@@ -1,0 +1,148 @@
+//! Serves the product's requests in memory: to the cloud, to Kubernetes over TLS, and to etcd through a forwarded port.
+
+use std::{io, sync::Arc, time::Duration};
+
+use anyhow::{Context, Result, anyhow};
+use bytes::Bytes;
+use drivers::tunnel::{Dialer, Stream};
+use futures::{SinkExt, StreamExt};
+use http::{HeaderValue, Request, Response};
+use http_body_util::BodyExt;
+use hyper::{body::Incoming, service::service_fn};
+use hyper_util::{
+    rt::{TokioExecutor, TokioIo},
+    server::conn::auto,
+};
+use openstack::{Error, HttpResponse, Transport};
+use rcgen::{CertificateParams, DnType, Issuer, KeyPair};
+use serde_json::json;
+use testkit::backend::{
+    Tls,
+    cloud::CloudRequest,
+    kubernetes::KubernetesRequest,
+    listener::{self, Body},
+    world::Answer,
+};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio_rustls::TlsAcceptor;
+use tokio_tungstenite::{
+    WebSocketStream,
+    tungstenite::{Message, handshake::derive_accept_key, protocol::Role},
+};
+
+use super::{SharedSite, Site};
+use crate::sequence::Action;
+
+/// The driver's timeout, and the time that a slow create request takes.
+const TIMEOUT: Duration = Duration::from_secs(20);
+const SLOW: Duration = Duration::from_secs(30);
+
+impl Site {
+    fn call_cloud(&mut self, request: &CloudRequest) -> Answer {
+        let execute = |site: &mut Self| site.cloud.execute(request, "").0;
+        if request.changes() { self.on_our_behalf(&request.line, execute) } else { execute(self) }
+    }
+
+    fn acceptor(&self, tls: &Tls) -> Result<TlsAcceptor> {
+        let mut config = tls.server_config().map_err(|error| anyhow!("{error}"))?;
+        (config.time_provider, config.send_tls13_tickets) = (self.clock.clone(), 0);
+        config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
+        Ok(Arc::new(config).into())
+    }
+
+    fn etcd_tls(&self, master: &str) -> Result<Tls> {
+        let guest = self.masters().find(|guest| guest.name == master && self.runs_etcd(guest)).context("the pod does not run")?;
+        let (mut authority, key) = (CertificateParams::default(), KeyPair::generate()?);
+        authority.distinguished_name.push(DnType::CommonName, "etcd-ca");
+        let issuer = Issuer::new(authority, KeyPair::from_pem(guest.file("etcd.key"))?);
+        let certificate = CertificateParams::new(["localhost".to_owned()])?.signed_by(&key, &issuer)?.pem();
+        Ok(Tls { certificate, key: key.serialize_pem(), client_cas: String::new() })
+    }
+}
+
+#[async_trait::async_trait]
+impl Transport for SharedSite {
+    async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, Error> {
+        let (mut head, body) = request.into_parts();
+        head.headers.insert("host", HeaderValue::from_static("cloud.test"));
+        let request = CloudRequest::read(&head, &body).ok_or_else(|| Error::Settings(format!("{} is no part of the cloud", head.uri)))?;
+        let creates = head.method == "POST" && ["/servers", "/loadbalancers"].iter().any(|path| head.uri.path().ends_with(path));
+        if creates && self.lock().faults.contains(&Action::SlowCreates) {
+            let site = self.clone();
+            tokio::spawn(async move {
+                tokio::time::sleep(SLOW).await;
+                site.lock().call_cloud(&request);
+            });
+            tokio::time::sleep(TIMEOUT).await;
+            return Err(Error::TimedOut { service: service.to_owned(), limit: TIMEOUT });
+        }
+        let (head, body) = listener::response(self.lock().call_cloud(&request)).into_parts();
+        let Ok(body) = body.collect().await;
+        Ok(HttpResponse { status: head.status, headers: head.headers, body: body.to_bytes() })
+    }
+}
+
+#[async_trait::async_trait]
+impl Dialer for SharedSite {
+    async fn dial(&self, _: model::id::ClusterId) -> io::Result<Box<dyn Stream>> {
+        let site = self.lock();
+        let master = site.serving_master().ok_or(io::ErrorKind::ConnectionRefused)?;
+        let acceptor = || site.acceptor(&Tls::issue(master.file("ca.crt"), master.file("ca.key"), site.endpoint.1.parse()?)?);
+        let acceptor = acceptor().map_err(io::Error::other)?;
+        drop(site);
+        Ok(Box::new(self.serve(acceptor)))
+    }
+}
+
+impl SharedSite {
+    /// Returns a connection that lasts while the same master serves the API. etcd's paths differ from those of Kubernetes.
+    fn serve(&self, acceptor: TlsAcceptor) -> DuplexStream {
+        let ((near, far), site, closed) = (tokio::io::duplex(1 << 16), self.clone(), self.lock().connections.1.clone());
+        tokio::spawn(closed.run_until_cancelled_owned(async move {
+            let (stream, service) = (TokioIo::new(acceptor.accept(far).await?), service_fn(move |request| site.clone().respond(request)));
+            auto::Builder::new(TokioExecutor::new()).serve_connection_with_upgrades(stream, service).await
+        }));
+        near
+    }
+
+    async fn respond(self, request: Request<Incoming>) -> Result<Response<Body>> {
+        if request.uri().path().ends_with("/portforward") {
+            return self.forward_port(request);
+        }
+        let (head, body) = request.into_parts();
+        let (body, mut site) = (body.collect().await?.to_bytes(), self.lock());
+        let version = site.serving_master().context("the API is down")?.version.clone();
+        let request = KubernetesRequest::read("", &head, &body).context("invalid request")?;
+        Ok(match (head.uri.path(), site.kubernetes.watch(&request)) {
+            (_, Some(lines)) => listener::streamed(lines),
+            ("/version", _) => listener::response(Answer::plain(200, json!({"gitVersion": version}))),
+            (path, _) if path.starts_with("/v3/") => listener::response(site.call_etcd(path, &serde_json::from_slice(&body)?)),
+            _ => listener::response(site.kubernetes.execute(&request).0),
+        })
+    }
+
+    /// Each message starts with its channel, and the first of each channel names the port.
+    fn forward_port(&self, request: Request<Incoming>) -> Result<Response<Body>> {
+        let tls = self.lock().etcd_tls(request.uri().path().rsplit('/').nth(1).unwrap_or_default().trim_start_matches("etcd-"))?;
+        let acceptor = self.lock().acceptor(&tls)?;
+        let (mut etcd, key) = (self.serve(acceptor), derive_accept_key(request.headers()["sec-websocket-key"].as_bytes()));
+        tokio::spawn(async move {
+            let mut socket = WebSocketStream::from_raw_socket(TokioIo::new(hyper::upgrade::on(request).await?), Role::Server, None).await;
+            for channel in [0, 1] {
+                socket.send(Message::binary([&[channel][..], &2379_u16.to_le_bytes()].concat())).await?;
+            }
+            let mut buffer = vec![0; 1 << 14];
+            loop {
+                tokio::select! {
+                    message = socket.next() => etcd.write_all(message.context("closed")??.into_data().get(1..).context("closed")?).await?,
+                    read = etcd.read(&mut buffer[1..]) => match read? {
+                        0 => return anyhow::Ok(()),
+                        length => socket.send(Message::binary(buffer[..=length].to_vec())).await?,
+                    },
+                }
+            }
+        });
+        let response = Response::builder().status(101).header("upgrade", "websocket").header("connection", "Upgrade");
+        Ok(response.header("sec-websocket-accept", key).header("sec-websocket-protocol", "v4.channel.k8s.io").body(Body::default())?)
+    }
+}
