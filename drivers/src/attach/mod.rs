@@ -177,7 +177,7 @@ impl Attach {
         let mut all = Vec::new();
         for client in self.servers.values() {
             let selector = encoded(mark::CLUSTER);
-            let listed = client.object(Method::GET, &format!("/api/v1/namespaces?labelSelector={selector}"), &Payload::Nothing).await?;
+            let listed = client.trusted_list(&format!("/api/v1/namespaces?labelSelector={selector}")).await?;
             all.extend(list(&listed, "/items").iter().filter_map(tagged));
         }
         Ok(all)
@@ -247,7 +247,7 @@ async fn pods(client: &Client) -> Result<Vec<String>, CallError> {
     let mut ranges = BTreeSet::new();
     let mut next = String::new();
     loop {
-        let nodes = client.object(Method::GET, &format!("/api/v1/nodes?limit=500{next}"), &Payload::Nothing).await?;
+        let nodes = client.trusted_list(&format!("/api/v1/nodes?limit=500{next}")).await?;
         for node in list(&nodes, "/items") {
             let all = list(node, "/spec/podCIDRs").iter().filter_map(Value::as_str);
             ranges.extend(all.chain(text(node, "/spec/podCIDR")).map(str::to_owned));

@@ -18,10 +18,12 @@ use crate::{
     kubernetes::{
         client::{Client, Payload},
         error::{CallError, ErrorResponse},
+        list::find,
         object::{self, MANAGER, Metadata},
     },
     mark::Mark,
     provision::Progress,
+    untrusted::select::Fields,
     workload::{DesiredWorkload, WorkloadName},
 };
 
@@ -135,7 +137,7 @@ pub(crate) async fn withdraw(client: &Client, mark: &Mark, id: WorkloadId, name:
     let path = object::path(name);
     let going = Progress::Working { poll_after: RETRY_AFTER };
     for _ in 0..MAX_ATTEMPTS {
-        let Some(found) = client.get(&path).await? else { return Ok(Progress::Done(())) };
+        let Some(found) = find(client, &path, Fields::new(&[Metadata::FIELDS])).await? else { return Ok(Progress::Done(())) };
         let meta = Metadata::read(&found);
         if !meta.belongs_to(mark.cluster, id) {
             return Ok(Progress::Done(()));

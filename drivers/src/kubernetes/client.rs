@@ -17,7 +17,6 @@ use kube::{
     config::{AuthInfo, Config},
 };
 use rustls_pki_types::{CertificateDer, pem::PemObject};
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::{
@@ -29,10 +28,15 @@ use crate::{
         transport::{self, Sharing},
     },
     tunnel::Tunnel,
+    untrusted::weight::Weight,
 };
 
-/// The largest non-streaming response in bytes, enough for a page of large objects.
-const RESPONSE_MAX: usize = 32 << 20;
+/// The largest non-streaming response in bytes. An API server accepts objects of up to 3 MiB.
+const RESPONSE_MAX: usize = 4 << 20;
+/// The most memory of such a response when it is parsed.
+const PARSED_MAX: usize = 16 << 20;
+/// The largest list of objects that only the operator can write, in bytes.
+const TRUSTED_MAX: usize = 32 << 20;
 /// The most bytes read from an error response.
 const ERROR_BODY_MAX: usize = 64 << 10;
 
@@ -169,8 +173,12 @@ impl Client {
 
     /// Sends a request and reads the whole response body.
     pub(crate) async fn bytes(&self, method: Method, path: &str, content: &Payload) -> Result<Bytes, CallError> {
+        self.bytes_within(RESPONSE_MAX, method, path, content).await
+    }
+
+    async fn bytes_within(&self, limit: usize, method: Method, path: &str, content: &Payload) -> Result<Bytes, CallError> {
         let response = self.send(Sharing::Multiplexed, method, path, content).await?;
-        let body = Limited::new(response.into_body(), RESPONSE_MAX).collect().await;
+        let body = Limited::new(response.into_body(), limit).collect().await;
         let broke = |error: Box<dyn std::error::Error + Send + Sync>| {
             Error::Timeout(format!("failed to read the response of the Kubernetes API: {error}"))
         };
@@ -179,14 +187,16 @@ impl Client {
 
     /// Sends a request and parses the response as JSON.
     pub(crate) async fn object(&self, method: Method, path: &str, content: &Payload) -> Result<Value, CallError> {
-        self.parsed(method, path, content).await
+        let bytes = self.bytes(method, path, content).await?;
+        if Weight::TREE.of(&bytes) > PARSED_MAX {
+            return Err(Error::Broken(format!("the Kubernetes object {path} has too many fields to be read; make it smaller")).into());
+        }
+        parse(&bytes)
     }
 
-    /// Like [`Self::object`], for a caller that reads only a part of the response.
-    pub(super) async fn parsed<T: DeserializeOwned>(&self, method: Method, path: &str, content: &Payload) -> Result<T, CallError> {
-        let bytes = self.bytes(method, path, content).await?;
-        let unread = |error: serde_json::Error| Error::Broken(format!("invalid response from the Kubernetes API: {error}"));
-        Ok(serde_json::from_slice(&bytes).map_err(unread)?)
+    /// Fetches a list whose objects no tenant can write.
+    pub(crate) async fn trusted_list(&self, path: &str) -> Result<Value, CallError> {
+        parse(&self.bytes_within(TRUSTED_MAX, Method::GET, path, &Payload::Nothing).await?)
     }
 
     /// Fetches an object, if it exists.
@@ -203,6 +213,10 @@ impl Client {
         let response = self.send(sharing, Method::GET, path, &Payload::Nothing).await?;
         Ok(response.into_body().into_data_stream().map_err(|failure| Error::from(CallError::from(failure))).boxed())
     }
+}
+
+fn parse(bytes: &[u8]) -> Result<Value, CallError> {
+    serde_json::from_slice(bytes).map_err(|error| Error::Broken(format!("invalid response from the Kubernetes API: {error}")).into())
 }
 
 /// Makes the client connect anew after a request that ends without a response. Otherwise all requests would wait on a dead connection until

@@ -15,16 +15,21 @@ use crate::{
     kubernetes::{
         client::{Client, Payload},
         error::CallError,
-        object::text,
+        list::find,
+        object::{Metadata, text},
         observe,
     },
     mark::Mark,
+    untrusted::select::Fields,
 };
 
 /// The annotation of a node that we have cordoned.
 const ANNOTATION: &str = "jeroboam.drain";
 /// Attempts after conflicts, which the kubelet's status updates cause.
 const MAX_ATTEMPTS: u32 = 5;
+const CORDON: &[&str] = &[ANNOTATION, "spec", "unschedulable", "nodeInfo", "bootID", "machineID"];
+/// The fields that [`engine_node`] needs.
+pub(super) const LISTED: Fields = Fields::new(&[Metadata::FIELDS, observe::CONDITIONS, observe::NODE_DETAILS, CORDON]);
 
 /// The annotation's value, as JSON.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +92,7 @@ async fn patch(
 ) -> Result<Option<Value>, CallError> {
     let path = path(name);
     for _ in 0..MAX_ATTEMPTS {
-        let Some(node) = client.get(&path).await? else { return Ok(None) };
+        let Some(node) = find(client, &path, LISTED).await? else { return Ok(None) };
         let before = Record::of(&node);
         if let Some(epoch) = before.as_ref().map(|before| before.epoch).filter(|epoch| *epoch > mark.epoch) {
             return Err(Error::Refused(format!("node {name} was cordoned under the newer epoch {epoch}")).into());

@@ -14,16 +14,18 @@ use crate::{
         cordon,
         error::CallError,
         list::list_all,
-        object::{list, text},
+        object::{Metadata, list, text},
         observe::{readiness_of, shortened},
     },
     mark::Mark,
+    untrusted::select::Fields,
 };
 
 /// Nodes that are worked on concurrently.
 const CONCURRENCY: usize = 8;
 /// The annotation of the API's copy of a static pod.
 const MIRROR: &str = "kubernetes.io/config.mirror";
+const POD: Fields = Fields::new(&[Metadata::FIELDS, &[MIRROR, "ownerReferences", "kind", "controller", "status", "phase"]]);
 
 /// A pod that is still on its node. Refusals sort first, because they are the better explanation.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,7 +57,10 @@ pub(super) async fn drain(client: &Client, mark: &Mark, requests: &[NodeDrain]) 
 /// Those of a node that is not ready are not waited for. Its kubelet confirms no termination, and its pods already count as unhealthy in
 /// their budgets, which would otherwise block the node's replacement forever.
 async fn evict_all(client: &Client, node: &str, ready: bool) -> Result<Vec<Remaining>, CallError> {
-    let pods = list_all(client, &format!("/api/v1/pods?fieldSelector={}&", encoded(&format!("spec.nodeName={node}")))).await?;
+    let pods = list_all(client, &format!("/api/v1/pods?fieldSelector={}&", encoded(&format!("spec.nodeName={node}"))), POD, |pod| {
+        Some(pod.clone())
+    })
+    .await?;
     let mut remaining = Vec::new();
     for pod in pods.iter().filter(|pod| must_go(pod)) {
         remaining.extend(evict(client, node, pod).await?);

@@ -21,14 +21,16 @@ use crate::{
         cordon, drain,
         error::{CallError, ErrorResponse},
         kubeadm,
-        list::list_all,
+        list::{fetch, find, list_all},
         object::{self, DEFAULT, text},
-        observe, output, pod_security, watch,
+        observe::{self, NodeStatus},
+        output, pod_security, watch,
     },
     limit,
     mark::Mark,
     observed::ObservedEngine,
     provision::Progress,
+    untrusted::select::Fields,
     workload::{DesiredWorkload, ObservedWorkload, WorkloadName},
 };
 
@@ -95,10 +97,11 @@ impl KubernetesEngine {
 
     async fn describe(&self) -> Result<ObservedEngine, CallError> {
         // The first request opens the connection. The others share it, and are sent together.
-        let version = self.client.object(Method::GET, "/version", &Payload::Nothing).await?;
+        let version = fetch(&self.client, "/version", Fields::new(&[&["gitVersion"]])).await?;
         let addons = async { if self.namespace_on_server.is_none() { self.client.get(addons::PATH).await } else { Ok(None) } };
+        let nodes = list_all(&self.client, NODES, observe::NODE, |node| Some(NodeStatus::read(node)));
         // A request that is dropped would cost the connection, so a failure does not end the others.
-        let (readiness, nodes, addons) = tokio::join!(self.readiness(), list_all(&self.client, NODES), addons);
+        let (readiness, nodes, addons) = tokio::join!(self.readiness(), nodes, addons);
         let mut observed = observe::engine(&version, &readiness?, &nodes?);
         if let Some(config_map) = addons? {
             addons::add_health(&mut observed, &config_map);
@@ -108,7 +111,7 @@ impl KubernetesEngine {
 
     async fn report(&self) -> Result<NodeReport, CallError> {
         let api_problem = Some(self.readiness().await?).filter(|readiness| readiness != "ok").map(|text| observe::shortened(&text));
-        Ok(NodeReport { api_problem, nodes: list_all(&self.client, NODES).await?.iter().map(cordon::engine_node).collect() })
+        Ok(NodeReport { api_problem, nodes: list_all(&self.client, NODES, cordon::LISTED, |node| Some(cordon::engine_node(node))).await? })
     }
 
     /// Returns the client for a change to nodes. Those of a shared server are not the cluster's.
@@ -120,10 +123,13 @@ impl KubernetesEngine {
     }
 
     async fn all(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, CallError> {
-        let list = async |kind| (kind, list_all(&self.client, &format!("{}&", object::list_path(kind, cluster))).await);
+        let list = async |kind| {
+            let path = format!("{}&", object::list_path(kind, cluster));
+            list_all(&self.client, &path, observe::WORKLOAD, |object| self.observed(kind, object)).await
+        };
         let mut observed = Vec::new();
-        for (kind, objects) in join_all(WorkloadKind::ALL.map(list)).await {
-            observed.extend(objects?.iter().filter_map(|object| self.observed(kind, object)));
+        for workloads in join_all(WorkloadKind::ALL.map(list)).await {
+            observed.extend(workloads?);
         }
         observed.sort_by_key(|observed| observed.id);
         Ok(observed)
@@ -133,7 +139,7 @@ impl KubernetesEngine {
 #[async_trait]
 impl Engine for KubernetesEngine {
     async fn look(&self) -> Result<ObservedEngine, Error> {
-        with_timeout(limit::LOOK, "report its status", self.describe()).await
+        with_timeout(limit::LOOK, "report its status", self.describe()).await?.bounded()
     }
 
     fn watch(&self) -> Option<Watch> {
@@ -170,13 +176,14 @@ impl Engine for KubernetesEngine {
     }
 
     async fn workloads(&self, cluster: ClusterId) -> Result<Vec<ObservedWorkload>, Error> {
-        with_timeout(limit::LOOK, "list the workloads", self.all(cluster)).await
+        let listed = with_timeout(limit::LOOK, "list the workloads", self.all(cluster)).await;
+        listed.inspect_err(|error| tracing::warn!(%cluster, %error, "failed to list the workloads; their statuses are not updated"))
     }
 
     async fn workload(&self, id: WorkloadId, name: &WorkloadName) -> Result<Option<ObservedWorkload>, Error> {
         let server_name = self.server_name(name)?;
         let path = object::path(&server_name);
-        let found = with_timeout(limit::LOOK, "return the workload", self.client.get(&path)).await?;
+        let found = with_timeout(limit::LOOK, "return the workload", find(&self.client, &path, observe::WORKLOAD)).await?;
         let observed = found.and_then(|object| self.observed(name.kind, &object));
         Ok(observed.filter(|observed| observed.id == id && observed.cluster == self.cluster))
     }

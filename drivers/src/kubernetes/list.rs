@@ -1,132 +1,113 @@
-//! Paginated lists. Their items lack the largest fields that nothing here reads, because parsing those would be most of a poll's cost.
+//! Reads lists and objects within limits. A caller names the fields that it needs, and converts each item as it arrives.
 
-use std::fmt;
-
-use http::Method;
+use futures::TryStreamExt as _;
 use input::percent::encoded;
-use serde::{
-    Deserialize, Deserializer,
-    de::{IgnoredAny, MapAccess, Visitor},
-};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::{
     error::Error,
-    kubernetes::{
-        client::{Client, Payload},
-        error::CallError,
-        object::text,
-    },
+    kubernetes::{client::Client, error::CallError, object::text, transport::Sharing},
     limit,
+    untrusted::select::{Fields, Layout, Selector},
 };
 
 /// Items per page of a list.
 const PAGE_SIZE: usize = 500;
 /// Attempts at a list whose continue token expires.
 const MAX_RELISTS: u32 = 3;
-/// The fields of `metadata` and `status` that are left out.
-const UNREAD: [&str; 4] = ["managedFields", "images", "allocatable", "runtimeHandlers"];
+/// The most bytes of all pages. A Node has about 15 KiB.
+const MAX_RECEIVED: usize = 128 << 20;
+/// The most bytes of the wanted fields of all items.
+const MAX_SELECTED: usize = 8 << 20;
+/// The bytes after which other tasks get a turn.
+const SLICE: usize = 64 << 10;
+const PAGE: Layout = Layout::List(&["items", "metadata", "continue", "resourceVersion"]);
 
-/// One page of a list.
-#[derive(Deserialize)]
-pub(super) struct Page {
-    #[serde(default)]
-    pub(super) metadata: Value,
-    items: Option<Vec<Item>>,
-}
-
-#[derive(Deserialize)]
-struct Item {
-    metadata: Option<Section>,
-    #[serde(default)]
-    spec: Value,
-    status: Option<Section>,
-}
-
-/// An object without the fields in [`UNREAD`].
+/// What one list has consumed.
 #[derive(Default)]
-struct Section(Map<String, Value>);
-
-impl<'de> Deserialize<'de> for Section {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Self::default())
-    }
+struct Usage {
+    received: usize,
+    selected: usize,
+    items: usize,
 }
 
-impl<'de> Visitor<'de> for Section {
-    type Value = Self;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self, A::Error> {
-        while let Some(name) = fields.next_key::<String>()? {
-            if UNREAD.contains(&name.as_str()) {
-                fields.next_value::<IgnoredAny>()?;
-            } else {
-                self.0.insert(name, fields.next_value()?);
+impl Usage {
+    /// Passes the items of one response to `visit`, and returns the rest.
+    async fn read(
+        &mut self,
+        client: &Client,
+        path: &str,
+        mut selector: Selector,
+        mut visit: impl FnMut(&Value),
+    ) -> Result<Value, CallError> {
+        let mut body = client.stream(Sharing::Multiplexed, path).await?;
+        while let Some(chunk) = body.try_next().await? {
+            if self.received % SLICE + chunk.len() >= SLICE {
+                tokio::task::yield_now().await;
+            }
+            self.received += chunk.len();
+            self.check(path)?;
+            let mut input = &chunk[..];
+            while let Some((item, size)) = selector.next_item(&mut input)? {
+                (self.items, self.selected) = (self.items + 1, self.selected + size);
+                self.check(path)?;
+                visit(&item);
             }
         }
-        Ok(self)
+        Ok(selector.finish()?)
+    }
+
+    fn check(&self, path: &str) -> Result<(), Error> {
+        let limit = if self.items > limit::WORKLOADS {
+            format!("{} objects", limit::WORKLOADS)
+        } else if self.received > MAX_RECEIVED {
+            format!("{} MiB", MAX_RECEIVED >> 20)
+        } else if self.selected > MAX_SELECTED {
+            format!("{} MiB of names and statuses", MAX_SELECTED >> 20)
+        } else {
+            return Ok(());
+        };
+        Err(Error::Broken(format!("cannot read more than {limit} from {}; delete some objects", path.split('?').next().unwrap_or(path))))
     }
 }
 
-impl Page {
-    /// Fetches the page that follows `position`, which is empty or `&continue=…`. `path` must end in `?` or `&`.
-    pub(super) async fn fetch(client: &Client, path: &str, position: &str) -> Result<Self, CallError> {
-        client.parsed(Method::GET, &format!("{path}limit={PAGE_SIZE}{position}"), &Payload::Nothing).await
-    }
+/// Fetches some fields of an object.
+pub(crate) async fn fetch(client: &Client, path: &str, fields: Fields) -> Result<Value, CallError> {
+    Usage::default().read(client, path, Selector::new(fields, Layout::Object), |_| {}).await
+}
 
-    pub(super) fn take_items(&mut self) -> impl Iterator<Item = Value> + use<> {
-        let section = |section: Option<Section>| section.map_or(Value::Null, |section| section.0.into());
-        let object = move |item: Item| [("metadata", section(item.metadata)), ("spec", item.spec), ("status", section(item.status))];
-        self.items.take().into_iter().flatten().map(object).map(Value::from_iter)
+/// Like [`fetch`], for an object that may not exist.
+pub(crate) async fn find(client: &Client, path: &str, fields: Fields) -> Result<Option<Value>, CallError> {
+    match fetch(client, path, fields).await {
+        Err(failure) if failure.is(404) => Ok(None),
+        found => found.map(Some),
     }
 }
 
-/// Lists all pages, and restarts if the continue token expires. `path` must end in `?` or `&`.
-pub(super) async fn list_all(client: &Client, path: &str) -> Result<Vec<Value>, CallError> {
-    let mut attempt = 1;
+/// Visits the items of the first page, and returns the `resourceVersion` of the whole collection. `path` must end in `?` or `&`.
+pub(super) async fn first_page(client: &Client, path: &str, fields: Fields, visit: impl FnMut(&Value)) -> Result<String, CallError> {
+    let page = Usage::default().read(client, &format!("{path}limit={PAGE_SIZE}"), Selector::new(fields, PAGE), visit).await?;
+    Ok(text(&page, "/metadata/resourceVersion").unwrap_or_default().to_owned())
+}
+
+/// Converts the items of all pages, and restarts if the continue token expires. `path` must end in `?` or `&`.
+pub(crate) async fn list_all<T>(
+    client: &Client,
+    path: &str,
+    fields: Fields,
+    convert: impl Fn(&Value) -> Option<T>,
+) -> Result<Vec<T>, CallError> {
+    let (mut items, mut usage, mut next, mut attempt) = (Vec::new(), Usage::default(), String::new(), 1);
     loop {
-        match list_pages(client, path).await {
-            Err(failure) if failure.is(410) && attempt < MAX_RELISTS => attempt += 1,
-            listed => return listed,
+        let page = format!("{path}limit={PAGE_SIZE}{next}");
+        match usage.read(client, &page, Selector::new(fields, PAGE), |item| items.extend(convert(item))).await {
+            Err(failure) if failure.is(410) && attempt < MAX_RELISTS => {
+                (items, usage, next, attempt) = (Vec::new(), Usage::default(), String::new(), attempt + 1);
+            }
+            page => match text(&page?, "/metadata/continue") {
+                Some(more) => next = format!("&continue={}", encoded(more)),
+                None => return Ok(items),
+            },
         }
-    }
-}
-
-async fn list_pages(client: &Client, path: &str) -> Result<Vec<Value>, CallError> {
-    let mut items = Vec::new();
-    let mut next = String::new();
-    loop {
-        let mut page = Page::fetch(client, path, &next).await?;
-        items.extend(page.take_items());
-        if items.len() > limit::WORKLOADS {
-            return Err(Error::Broken(format!("cannot list more than {} objects of one kind", limit::WORKLOADS)).into());
-        }
-        match text(&page.metadata, "/continue") {
-            Some(more) => next = format!("&continue={}", encoded(more)),
-            None => return Ok(items),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn items_lose_only_the_unread_fields() {
-        let items = |page: Value| serde_json::from_str::<Page>(&page.to_string()).map(|mut page| Vec::from_iter(page.take_items())).ok();
-        let kept = json!({"metadata": {"labels": {"images": "a"}}, "spec": {"images": 1}, "status": {"phase": "Running"}});
-        let mut whole = kept.clone();
-        (whole["metadata"]["managedFields"], whole["status"]["images"]) = (json!([{"manager": "kubelet"}]), json!([{"names": ["a"]}]));
-        assert_eq!(items(json!({"items": [whole]})), Some(vec![kept]));
-        assert_eq!(items(json!({"items": [{"status": null}]})), Some(vec![json!({"metadata": null, "spec": null, "status": null})]));
-        assert_eq!(items(json!({"items": null})), Some(Vec::new()));
-        assert_eq!(items(json!({"items": [{"status": "Failure"}]})), None);
     }
 }

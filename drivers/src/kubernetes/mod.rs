@@ -11,6 +11,7 @@
 //! * A create fails if the name is taken, an apply carries the `resourceVersion` that was read, and a delete the `uid`. The epoch
 //!   annotation is checked before each change. So a former owner's call, however late, gets 409 or finds a newer epoch (`apply.rs`).
 //! * An unreachable server is an error of the poll. A server or node that reports a problem makes the cluster unhealthy.
+//! * The tenant controls every response. Lists and watches keep only the fields that are read (`list.rs`), and whole objects have a limit.
 //! * A watch only yields hints (`watch.rs`), so relisting after 410 loses nothing.
 //!
 //! # Nodes
@@ -32,7 +33,7 @@ pub(crate) mod error;
 pub(crate) mod etcd;
 mod kubeadm;
 pub mod kubeconfig;
-mod list;
+pub(crate) mod list;
 pub(crate) mod object;
 mod observe;
 mod output;

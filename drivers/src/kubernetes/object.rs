@@ -125,6 +125,13 @@ pub(crate) struct Metadata {
 }
 
 impl Metadata {
+    /// The fields that [`Self::read`] needs, and the object's name.
+    #[rustfmt::skip]
+    pub(crate) const FIELDS: &[&str] = &[
+        "metadata", "name", "namespace", "uid", "resourceVersion", "deletionTimestamp",
+        "labels", mark::CLUSTER, mark::WORKLOAD, "annotations", mark::EPOCH, mark::OPERATION,
+    ];
+
     pub(crate) fn read(object: &Value) -> Self {
         let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
         let under = |map: &str, key: &str| object.pointer(map).and_then(|map| map.get(key)).and_then(Value::as_str);

@@ -11,6 +11,7 @@ use serde_json::Value;
 use crate::{
     kubernetes::object::{Metadata, list, text},
     observed::{ObservedEngine, ObservedNode},
+    untrusted::select::Fields,
     workload::{ObservedWorkload, WorkloadName},
 };
 
@@ -20,20 +21,46 @@ const MASTERS: [&str; 2] = ["node-role.kubernetes.io/master", "node-role.kuberne
 /// The most characters that [`shortened`] keeps.
 const MAX_REASON: usize = 400;
 
+/// The fields that [`readiness_of`] needs.
+pub(super) const CONDITIONS: &[&str] = &["status", "conditions", "type"];
+/// The further fields of a [`NodeStatus`].
+#[rustfmt::skip]
+pub(super) const NODE_DETAILS: &[&str] = &[
+    MASTERS[0], MASTERS[1], "addresses", "address", "capacity", "cpu", "memory", "nodeInfo", "osImage", "containerRuntimeVersion",
+];
+pub(super) const NODE: Fields = Fields::new(&[Metadata::FIELDS, CONDITIONS, NODE_DETAILS]);
+/// The fields that [`workload`] needs.
+pub(super) const WORKLOAD: Fields = Fields::new(&[
+    Metadata::FIELDS,
+    CONDITIONS,
+    &["spec", "reason", "message", "replicas", "readyReplicas", "clusterIP", "loadBalancer", "ingress"],
+    &["phase", "nodeName", "podIP", "initContainerStatuses", "containerStatuses", "state", "waiting"],
+]);
+
+/// The part of a Node object that a poll keeps.
+pub(super) struct NodeStatus {
+    node: ObservedNode,
+    readiness: &'static str,
+    runtime: Option<String>,
+}
+
+impl NodeStatus {
+    pub(super) fn read(object: &Value) -> Self {
+        let runtime = text(object, "/status/nodeInfo/containerRuntimeVersion").map(str::to_owned);
+        Self { node: node(object), readiness: readiness_of(object), runtime }
+    }
+}
+
 /// Builds the cluster's state from `/version`, `/readyz` (`ok` or its error message) and the nodes.
-pub(crate) fn engine(version: &Value, readiness: &str, nodes: &[Value]) -> ObservedEngine {
-    let mut machines: Vec<ObservedNode> = nodes.iter().map(node).collect();
+pub(super) fn engine(version: &Value, readiness: &str, nodes: &[NodeStatus]) -> ObservedEngine {
+    let mut machines: Vec<ObservedNode> = nodes.iter().map(|status| status.node.clone()).collect();
     machines.sort_by(|one, other| one.name.cmp(&other.name));
     let mut health_reason = BTreeMap::from([("api".to_owned(), readiness.to_owned())]);
-    for node in nodes {
-        let name = text(node, "/metadata/name").unwrap_or_default();
-        health_reason.insert(format!("{name}.Ready"), readiness_of(node).to_owned());
-    }
+    health_reason.extend(nodes.iter().map(|status| (format!("{}.Ready", status.node.name), status.readiness.to_owned())));
     let healthy = readiness == "ok" && machines.iter().all(|node| node.ready);
-    let runtime = nodes.iter().find_map(|node| text(node, "/status/nodeInfo/containerRuntimeVersion"));
     ObservedEngine {
         coe_version: text(version, "/gitVersion").map(str::to_owned),
-        container_version: runtime.map(str::to_owned),
+        container_version: nodes.iter().find_map(|status| status.runtime.clone()),
         health: Some(if healthy { Health::Healthy } else { Health::Unhealthy }),
         health_reason,
         nodes: machines,
@@ -41,9 +68,10 @@ pub(crate) fn engine(version: &Value, readiness: &str, nodes: &[Value]) -> Obser
 }
 
 /// Returns the status of the condition `Ready`: `True`, `False` or `Unknown`.
-pub(crate) fn readiness_of(node: &Value) -> &str {
+pub(crate) fn readiness_of(node: &Value) -> &'static str {
     let ready = list(node, "/status/conditions").iter().find(|condition| text(condition, "/type") == Some("Ready"));
-    ready.and_then(|ready| text(ready, "/status")).unwrap_or("Unknown")
+    let status = ready.and_then(|ready| text(ready, "/status"));
+    ["True", "False"].into_iter().find(|known| status == Some(known)).unwrap_or("Unknown")
 }
 
 /// Cuts text that a tenant controls to one line of limited length, for a status reason.
@@ -185,9 +213,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::untrusted::select::{Layout, Selector};
 
-    fn machine(name: &str, ready: &str) -> Value {
-        json!({
+    /// Returns an object as a list delivers it.
+    fn selected(fields: Fields, object: &Value) -> Value {
+        Selector::new(fields, Layout::Stream).next_item(&mut object.to_string().as_bytes()).unwrap().unwrap().0
+    }
+
+    fn machine(name: &str, ready: &str) -> NodeStatus {
+        let object = json!({
             "metadata": {"name": name, "uid": format!("uid-{name}"), "labels": {"node-role.kubernetes.io/control-plane": ""}},
             "status": {
                 "conditions": [{"type": "MemoryPressure", "status": "False"}, {"type": "Ready", "status": ready}],
@@ -195,7 +229,8 @@ mod tests {
                 "capacity": {"cpu": "2", "memory": "16393228Ki"},
                 "nodeInfo": {"osImage": "Debian", "containerRuntimeVersion": "docker://20.10.24"},
             },
-        })
+        });
+        NodeStatus::read(&selected(NODE, &object))
     }
 
     #[test]
@@ -225,7 +260,7 @@ mod tests {
     }
 
     fn observed(kind: WorkloadKind, object: Value) -> ObservedWorkload {
-        workload(kind, &marked(object), "default").unwrap()
+        workload(kind, &selected(WORKLOAD, &marked(object)), "default").unwrap()
     }
 
     #[test]

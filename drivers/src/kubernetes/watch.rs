@@ -12,6 +12,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -19,12 +20,10 @@ use futures::{
     StreamExt, TryStreamExt,
     stream::{self, BoxStream},
 };
+use input::percent::encoded;
 use model::{id::ClusterId, workload::WorkloadKind};
 use serde_json::Value;
-use tokio_util::{
-    codec::{FramedRead, LinesCodec, LinesCodecError},
-    io::StreamReader,
-};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{
     engine::{About, Hint},
@@ -33,19 +32,26 @@ use crate::{
         addons,
         client::Client,
         error::{CallError, ErrorResponse},
-        list::Page,
+        list::first_page,
         object::{self, Metadata, text},
-        observe::readiness_of,
+        observe::{CONDITIONS, readiness_of},
         transport::Sharing,
+    },
+    limit,
+    untrusted::{
+        MAX_NAME, cut,
+        select::{Fields, Layout, Selector},
     },
 };
 
 /// The server-side timeout of a watch in seconds; shorter than the reader's idle timeout.
 const WATCH_TIMEOUT_S: u64 = 240;
-/// The largest event, in bytes.
-const EVENT_MAX: usize = 4 << 20;
-/// The initial size of a watch's buffer, in bytes. Most watches never see more than bookmarks.
-const FIRST_BUFFER: usize = 512;
+/// The least time between two requests for one watch, for a server that ends them at once.
+const REOPEN_PAUSE: Duration = Duration::from_secs(1);
+/// A watch pauses after this many bytes, so that a flood of events cannot occupy a core. That admits 5 MiB per second.
+const BURST: usize = 256 << 10;
+const BURST_PAUSE: Duration = Duration::from_millis(50);
+const FIELDS: Fields = Fields::new(&[Metadata::FIELDS, CONDITIONS, &["object", "code", "message"]]);
 /// The most consecutive relists without an event, so that a server which always responds 410 is not hammered.
 const MAX_RELISTS: u32 = 3;
 
@@ -77,7 +83,34 @@ pub(crate) fn hints(client: &Arc<Client>, cluster: ClusterId, with_addons: bool)
     stream::select_all(kinds.map(|kind| Watcher::new(Arc::clone(client), cluster, kind).stream())).boxed()
 }
 
-type Lines = BoxStream<'static, Result<String, LinesCodecError>>;
+/// The response of an open watch.
+struct Events {
+    body: BoxStream<'static, Result<Bytes, Error>>,
+    selector: Selector,
+    unread: Bytes,
+    /// The bytes since the last pause.
+    received: usize,
+}
+
+impl Events {
+    async fn next(&mut self) -> Result<Option<Value>, Error> {
+        loop {
+            let mut input = &self.unread[..];
+            let event = self.selector.next_item(&mut input)?;
+            self.unread = self.unread.slice_ref(input);
+            if let Some((event, _)) = event {
+                return Ok(Some(event));
+            }
+            while self.received >= BURST {
+                self.received -= BURST;
+                sleep(BURST_PAUSE).await;
+            }
+            let Some(chunk) = self.body.try_next().await? else { return Ok(None) };
+            self.received += chunk.len();
+            self.unread = chunk;
+        }
+    }
+}
 
 /// The list-and-watch state of one kind.
 struct Watcher {
@@ -87,8 +120,9 @@ struct Watcher {
     /// The `resourceVersion` to resume from; `None` if a list is needed.
     version: Option<String>,
     /// The last known readiness of each node.
-    ready: BTreeMap<String, String>,
-    lines: Option<Lines>,
+    ready: BTreeMap<String, &'static str>,
+    events: Option<Events>,
+    reopen_at: Instant,
     pending: VecDeque<Hint>,
     failed: bool,
     /// Relists since the last event.
@@ -103,7 +137,8 @@ impl Watcher {
             kind,
             version: None,
             ready: BTreeMap::new(),
-            lines: None,
+            events: None,
+            reopen_at: Instant::now(),
             pending: VecDeque::new(),
             failed: false,
             relists: 0,
@@ -142,46 +177,44 @@ impl Watcher {
     fn relist(&mut self) {
         self.relists += 1;
         self.version = None;
-        self.lines = None;
+        self.events = None;
         self.pending.push_back(Hint { cluster: self.cluster, about: About::Machines });
     }
 
     /// Takes one step: lists, opens the watch, or reads an event.
     async fn advance(&mut self) -> Result<(), CallError> {
         let Some(version) = self.version.clone() else { return self.list().await };
-        let Some(lines) = self.lines.as_mut() else {
-            let path = self.kind.path(self.cluster);
-            let path = format!("{path}watch=true&allowWatchBookmarks=true&timeoutSeconds={WATCH_TIMEOUT_S}&resourceVersion={version}");
-            self.lines = Some(open(&self.client, &path).await?);
-            return Ok(());
-        };
-        match lines.next().await {
-            Some(Ok(line)) => self.handle_event(&line),
-            Some(Err(error)) => Err(Error::Timeout(format!("the Kubernetes watch was interrupted: {error}")).into()),
-            None => {
-                self.lines = None;
-                Ok(())
-            }
+        let Some(events) = self.events.as_mut() else { return self.open(&version).await };
+        match events.next().await? {
+            Some(event) => self.handle_event(&event),
+            None => Ok(self.events.take().map_or(Ok(()), |events| events.selector.finish().map(drop))?),
         }
     }
 
-    async fn list(&mut self) -> Result<(), CallError> {
-        // One page suffices, because its version covers the whole collection.
-        let mut page = Page::fetch(&self.client, &self.kind.path(self.cluster), "").await?;
-        self.ready = page.take_items().filter_map(|node| readiness(&node)).collect();
-        // The node may have failed between the last poll and this list. A recovery is seen soon anyway, as the cluster is unhealthy.
-        if self.kind == Kind::Machines && self.ready.values().any(|ready| ready != "True") {
-            self.pending.push_back(Hint { cluster: self.cluster, about: About::Machines });
-        }
-        self.version = Some(text(&page.metadata, "/resourceVersion").unwrap_or_default().to_owned());
+    async fn open(&mut self, version: &str) -> Result<(), CallError> {
+        sleep_until(self.reopen_at).await;
+        self.reopen_at = Instant::now() + REOPEN_PAUSE;
+        let (path, version) = (self.kind.path(self.cluster), encoded(version));
+        let path = format!("{path}watch=true&allowWatchBookmarks=true&timeoutSeconds={WATCH_TIMEOUT_S}&resourceVersion={version}");
+        let body = self.client.stream(Sharing::Multiplexed, &path).await?;
+        self.events = Some(Events { body, selector: Selector::new(FIELDS, Layout::Stream), unread: Bytes::new(), received: 0 });
         Ok(())
     }
 
-    fn handle_event(&mut self, line: &str) -> Result<(), CallError> {
-        let unread = |error: serde_json::Error| Error::Broken(format!("invalid watch event from the Kubernetes API: {error}"));
-        let event: Value = serde_json::from_str(line).map_err(unread)?;
+    async fn list(&mut self) -> Result<(), CallError> {
+        self.ready.clear();
+        let visit = |item: &Value| self.ready.extend(readiness(item).filter(|_| self.kind == Kind::Machines));
+        self.version = Some(first_page(&self.client, &self.kind.path(self.cluster), FIELDS, visit).await?);
+        // The node may have failed between the last poll and this list. A recovery is seen soon anyway, as the cluster is unhealthy.
+        if self.ready.values().any(|ready| *ready != "True") {
+            self.pending.push_back(Hint { cluster: self.cluster, about: About::Machines });
+        }
+        Ok(())
+    }
+
+    fn handle_event(&mut self, event: &Value) -> Result<(), CallError> {
         let Some(object) = event.get("object") else { return Ok(()) };
-        if text(&event, "/type") == Some("ERROR") {
+        if text(event, "/type") == Some("ERROR") {
             let code = object.get("code").and_then(Value::as_u64).and_then(|code| u16::try_from(code).ok()).unwrap_or(500);
             return Err(CallError::Response(ErrorResponse::read(code, object.to_string().as_bytes(), None)));
         }
@@ -190,11 +223,11 @@ impl Watcher {
         if !meta.version.is_empty() {
             self.version = Some(meta.version.clone());
         }
-        if text(&event, "/type") == Some("BOOKMARK") {
+        if text(event, "/type") == Some("BOOKMARK") {
             return Ok(());
         }
         let about = match self.kind {
-            Kind::Machines => self.changed(object, text(&event, "/type") == Some("DELETED")).then_some(About::Machines),
+            Kind::Machines => self.changed(object, text(event, "/type") == Some("DELETED")).then_some(About::Machines),
             // The masters write it only when a state changes.
             Kind::Addons => Some(About::Machines),
             Kind::Workloads(_) => meta.workload.filter(|_| meta.cluster == Some(self.cluster)).map(About::Workload),
@@ -209,16 +242,15 @@ impl Watcher {
         if gone {
             return self.ready.remove(&name).is_some();
         }
-        self.ready.insert(name, ready.clone()).is_none_or(|before| before != ready)
+        if self.ready.len() >= limit::WORKLOADS && !self.ready.contains_key(&name) {
+            return true;
+        }
+        self.ready.insert(name, ready).is_none_or(|before| before != ready)
     }
 }
 
-async fn open(client: &Client, path: &str) -> Result<Lines, CallError> {
-    let bytes: BoxStream<'static, Result<Bytes, Error>> = client.stream(Sharing::Multiplexed, path).await?;
-    let reader = StreamReader::new(bytes.map_err(std::io::Error::other));
-    Ok(FramedRead::with_capacity(reader, LinesCodec::new_with_max_length(EVENT_MAX), FIRST_BUFFER).boxed())
-}
-
-fn readiness(node: &Value) -> Option<(String, String)> {
-    Some((text(node, "/metadata/name")?.to_owned(), readiness_of(node).to_owned()))
+fn readiness(node: &Value) -> Option<(String, &'static str)> {
+    let mut name = text(node, "/metadata/name")?.to_owned();
+    cut(&mut name, MAX_NAME);
+    Some((name, readiness_of(node)))
 }
