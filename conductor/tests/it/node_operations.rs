@@ -173,6 +173,17 @@ async fn a_budget_that_blocks_too_long_fails_the_resize_and_the_node_stays_in_se
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_removal_waits_for_volumes_to_detach_but_does_not_fail_for_them() {
+    for (labels, detach_s, waited_s) in [(&[][..], 50, 50), (&[], 9999, 120), (&IMPATIENT, 9999, 60)] {
+        let (cluster, began) = (Cluster::new(1, labels).await, Instant::now());
+        cluster.fleet(|fleet| fleet.detach_at = Some(began + Duration::from_secs(detach_s)));
+        cluster.succeeds(cluster.resize(1, &[]).await).await;
+        assert!((waited_s..waited_s + 30).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+        assert_eq!(cluster.events(), removed("worker-1"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn without_a_drain_limit_the_deadline_ends_the_wait_with_the_same_explanation() {
     let cluster = Cluster::new(1, &[("node_drain_timeout", "0")]).await;
     cluster.fleet(|fleet| (fleet.blocked, fleet.listings) = (Some("worker-1".to_owned()), 0));

@@ -69,6 +69,8 @@ pub enum Drain {
     Done,
     /// Workloads are left; repeat the call. The text names one, and what holds it back.
     Waiting(String),
+    /// The workloads have left, but the volume in the text is still attached. That of a workload which stays never detaches.
+    Detaching(String),
 }
 
 impl From<ObservedEngine> for NodeReport {

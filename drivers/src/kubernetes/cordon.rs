@@ -4,6 +4,8 @@
 //! period after the old kubelet has gone. So the annotation records the boot, and only a status from another boot shows the new system.
 //! Every patch carries the `resourceVersion` that was read, and a delete the `uid`, so a late call changes nothing.
 
+use std::collections::BTreeSet;
+
 use http::Method;
 use input::percent::encoded;
 use serde::{Deserialize, Serialize};
@@ -25,11 +27,16 @@ use crate::{
 
 /// The annotation of a node that we have cordoned.
 const ANNOTATION: &str = "jeroboam.drain";
+/// The annotation with the pods that a drain waits for.
+const PODS: &str = "jeroboam.drain-pods";
 /// Attempts after conflicts, which the kubelet's status updates cause.
 const MAX_ATTEMPTS: u32 = 5;
 const CORDON: &[&str] = &[ANNOTATION, "spec", "unschedulable", "nodeInfo", "bootID", "machineID"];
 /// The fields that [`engine_node`] needs.
 pub(super) const LISTED: Fields = Fields::new(&[Metadata::FIELDS, observe::CONDITIONS, observe::NODE_DETAILS, CORDON]);
+/// The fields that a drain needs. [`PODS`] must not be cut.
+const DRAINED: Fields =
+    Fields { names: &[Metadata::FIELDS, observe::CONDITIONS, CORDON, &[PODS, "volumesAttached", "volumesInUse"]], max_text: 96 << 10 };
 
 /// The annotation's value, as JSON.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,42 +74,66 @@ pub(super) fn engine_node(node: &Value) -> EngineNode {
     EngineNode { id: observed.external_id, name: observed.name, address: observed.address, ready: observed.ready, cordon }
 }
 
-/// Cordons a node, and returns its object if it has one. A repetition records the current boot, so an earlier reboot proves nothing.
-pub(super) async fn cordon(client: &Client, mark: &Mark, request: &NodeDrain) -> Result<Option<Value>, CallError> {
+/// Fetches a node for a drain.
+pub(super) async fn get(client: &Client, name: &str) -> Result<Option<Value>, CallError> {
+    find(client, &path(name), DRAINED).await
+}
+
+/// Cordons a node, if it exists. A repetition records the current boot, so an earlier reboot proves nothing.
+pub(super) async fn cordon(client: &Client, mark: &Mark, request: &NodeDrain) -> Result<(), CallError> {
     patch(client, mark, &request.name, |node, before| {
         let was_unschedulable = before.as_ref().map_or_else(|| unschedulable(node), |before| before.was_unschedulable);
         let record = Record { server: request.server.clone(), boot: boot(node), epoch: mark.epoch, was_unschedulable };
-        (before.as_ref() != Some(&record) || !unschedulable(node)).then(|| (json!(json!(record).to_string()), true))
+        let mut annotations = json!({ANNOTATION: json!(record).to_string()});
+        // Ordinary pods may have arrived while the node was not cordoned.
+        if before.is_none() || !unschedulable(node) {
+            annotations[PODS] = Value::Null;
+        }
+        (before.as_ref() != Some(&record) || !unschedulable(node)).then_some((annotations, true))
     })
     .await
 }
 
-/// Undoes [`cordon`].
-pub(super) async fn uncordon(client: &Client, mark: &Mark, name: &str) -> Result<(), CallError> {
-    patch(client, mark, name, |node, before| before.map(|before| (Value::Null, before.was_unschedulable && unschedulable(node)))).await?;
-    Ok(())
+/// Returns the pods that this operation has recorded.
+pub(super) fn recorded_pods<'a>(node: &'a Value, mark: &Mark) -> Option<BTreeSet<&'a str>> {
+    let mut words = node.pointer("/metadata/annotations")?.get(PODS)?.as_str()?.split_whitespace();
+    (words.next()? == mark.operation.to_string()).then(|| words.collect())
 }
 
-/// Sets a node's annotation and `spec.unschedulable` to what `change` returns, if anything.
+/// Records the pods to wait for, unless the node has been uncordoned meanwhile.
+pub(super) async fn record_pods(client: &Client, mark: &Mark, name: &str, pods: &[&str]) -> Result<(), CallError> {
+    let annotations = json!({PODS: format!("{} {}", mark.operation, pods.join(" "))});
+    patch(client, mark, name, |node, before| (before.is_some() && unschedulable(node)).then(|| (annotations.clone(), true))).await
+}
+
+/// Undoes [`cordon`].
+pub(super) async fn uncordon(client: &Client, mark: &Mark, name: &str) -> Result<(), CallError> {
+    patch(client, mark, name, |node, before| {
+        Some((json!({ANNOTATION: null, PODS: null}), before?.was_unschedulable && unschedulable(node)))
+    })
+    .await
+}
+
+/// Sets a node's annotations and `spec.unschedulable` to what `change` returns, if anything.
 async fn patch(
     client: &Client,
     mark: &Mark,
     name: &str,
     change: impl Fn(&Value, Option<Record>) -> Option<(Value, bool)>,
-) -> Result<Option<Value>, CallError> {
+) -> Result<(), CallError> {
     let path = path(name);
     for _ in 0..MAX_ATTEMPTS {
-        let Some(node) = find(client, &path, LISTED).await? else { return Ok(None) };
+        let Some(node) = find(client, &path, LISTED).await? else { return Ok(()) };
         let before = Record::of(&node);
         if let Some(epoch) = before.as_ref().map(|before| before.epoch).filter(|epoch| *epoch > mark.epoch) {
             return Err(Error::Refused(format!("node {name} was cordoned under the newer epoch {epoch}")).into());
         }
-        let Some((annotation, unschedulable)) = change(&node, before) else { return Ok(Some(node)) };
-        let metadata = json!({"resourceVersion": text(&node, "/metadata/resourceVersion"), "annotations": {ANNOTATION: annotation}});
+        let Some((annotations, unschedulable)) = change(&node, before) else { return Ok(()) };
+        let metadata = json!({"resourceVersion": text(&node, "/metadata/resourceVersion"), "annotations": annotations});
         let body = Payload::Merge(json!({"metadata": metadata, "spec": {"unschedulable": unschedulable}}));
-        match client.object(Method::PATCH, &path, &body).await {
+        match client.bytes(Method::PATCH, &path, &body).await {
             Err(failure) if failure.is(404) || failure.is(409) => {}
-            patched => return patched.map(Some),
+            patched => return patched.map(drop),
         }
     }
     Err(Error::Broken(format!("node {name} was modified during each of {MAX_ATTEMPTS} attempts to patch it")).into())

@@ -1,11 +1,15 @@
 //! Drains nodes like `kubectl drain --ignore-daemonsets --force --delete-emptydir-data`.
 //!
 //! Pods go through the Eviction API, so PodDisruptionBudgets hold. One call is one round; the caller repeats it and bounds the wait.
+//!
+//! A pod that tolerates the cordon may get its successor on the same node, so only the pods of the first round count. They are recorded
+//! in the Node object before any is evicted, where the next owner finds them.
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::Method;
 use input::percent::encoded;
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use crate::{
     engine::{Drain, NodeDrain},
@@ -27,45 +31,72 @@ const CONCURRENCY: usize = 8;
 const MIRROR: &str = "kubernetes.io/config.mirror";
 const POD: Fields = Fields::new(&[Metadata::FIELDS, &[MIRROR, "ownerReferences", "kind", "controller", "status", "phase"]]);
 
-/// A pod that is still on its node. Refusals sort first, because they are the better explanation.
+/// Something to wait for. The better explanation sorts first.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Remaining {
     Refused(String),
     Terminating(String),
+    Volume(String),
+}
+
+/// A pod to evict.
+struct Pod {
+    namespace: String,
+    name: String,
+    uid: String,
+    /// A short digest of the UID. With a collision, one more pod is evicted.
+    digest: String,
+    is_terminating: bool,
+}
+
+impl Pod {
+    fn read(pod: &Value) -> Self {
+        let [namespace, name] = ["/metadata/namespace", "/metadata/name"].map(|at| text(pod, at).unwrap_or_default().to_owned());
+        let Metadata { uid, deleting, .. } = Metadata::read(pod);
+        let digest = Sha256::digest(&uid).iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+        Self { namespace, name, uid, digest, is_terminating: deleting }
+    }
 }
 
 /// Cordons the nodes and evicts their pods.
 pub(super) async fn drain(client: &Client, mark: &Mark, requests: &[NodeDrain]) -> Result<Drain, CallError> {
     // All are cordoned first, so that no pod moves to another node of the batch.
     let cordons: Vec<_> = requests.iter().map(|request| cordon::cordon(client, mark, request)).collect();
-    let nodes: Vec<Option<Value>> = stream::iter(cordons).buffered(CONCURRENCY).try_collect().await?;
-    let mut evictions = Vec::new();
-    for (request, node) in requests.iter().zip(&nodes) {
-        if let Some(node) = node {
-            evictions.push(evict_all(client, &request.name, readiness_of(node) == "True"));
-        }
-    }
-    let remaining: Vec<Remaining> = stream::iter(evictions).buffered(CONCURRENCY).try_concat().await?;
-    Ok(match remaining.into_iter().min() {
+    stream::iter(cordons).buffered(CONCURRENCY).try_collect::<()>().await?;
+    let evictions: Vec<_> = requests.iter().map(|request| evict_all(client, mark, &request.name)).collect();
+    let remaining: Vec<_> = stream::iter(evictions).buffered(CONCURRENCY).try_collect().await?;
+    Ok(match remaining.into_iter().flatten().min() {
         None => Drain::Done,
         Some(Remaining::Refused(reason) | Remaining::Terminating(reason)) => Drain::Waiting(reason),
+        Some(Remaining::Volume(reason)) => Drain::Detaching(reason),
     })
 }
 
-/// Evicts a node's pods, and returns those to wait for.
+/// Evicts a node's pods, and returns what to wait for.
 ///
-/// Those of a node that is not ready are not waited for. Its kubelet confirms no termination, and its pods already count as unhealthy in
-/// their budgets, which would otherwise block the node's replacement forever.
-async fn evict_all(client: &Client, node: &str, ready: bool) -> Result<Vec<Remaining>, CallError> {
-    let pods = list_all(client, &format!("/api/v1/pods?fieldSelector={}&", encoded(&format!("spec.nodeName={node}"))), POD, |pod| {
-        Some(pod.clone())
-    })
-    .await?;
-    let mut remaining = Vec::new();
-    for pod in pods.iter().filter(|pod| must_go(pod)) {
-        remaining.extend(evict(client, node, pod).await?);
+/// A node that is not ready is not waited for. Its kubelet confirms no termination, and its pods already count as unhealthy in their
+/// budgets, which would otherwise block the node's replacement forever.
+async fn evict_all(client: &Client, mark: &Mark, name: &str) -> Result<Option<Remaining>, CallError> {
+    let Some(node) = cordon::get(client, name).await? else { return Ok(None) };
+    let path = format!("/api/v1/pods?fieldSelector={}&", encoded(&format!("spec.nodeName={name}")));
+    let mut pods = list_all(client, &path, POD, |pod| must_go(pod).then(|| Pod::read(pod))).await?;
+    if let Some(recorded) = cordon::recorded_pods(&node, mark) {
+        pods.retain(|pod| recorded.contains(pod.digest.as_str()));
+    } else if !pods.is_empty() {
+        let digests = Vec::from_iter(pods.iter().map(|pod| pod.digest.as_str()));
+        cordon::record_pods(client, mark, name, &digests).await?;
     }
-    Ok(if ready { remaining } else { Vec::new() })
+    let mut remaining =
+        volume(&node).map(|volume| Remaining::Volume(format!("volume {} is still attached to node {name}", shortened(volume))));
+    for pod in &pods {
+        remaining = evict(client, name, pod).await?.into_iter().chain(remaining).min();
+    }
+    Ok(remaining.filter(|_| readiness_of(&node) == "True"))
+}
+
+/// Returns a volume that the kubelet has not unmounted, or the controller manager has not detached.
+fn volume(node: &Value) -> Option<&str> {
+    text(node, "/status/volumesInUse/0").or_else(|| text(node, "/status/volumesAttached/0/name"))
 }
 
 /// Whether a drain evicts this pod. Those of DaemonSets and static pods would come back at once, and finished ones run nothing.
@@ -76,11 +107,11 @@ fn must_go(pod: &Value) -> bool {
     !(mirror || finished || list(pod, "/metadata/ownerReferences").iter().any(daemon_set))
 }
 
-async fn evict(client: &Client, node: &str, pod: &Value) -> Result<Option<Remaining>, CallError> {
-    let [namespace, name, uid] = ["/metadata/namespace", "/metadata/name", "/metadata/uid"].map(|at| text(pod, at).unwrap_or_default());
+async fn evict(client: &Client, node: &str, pod: &Pod) -> Result<Option<Remaining>, CallError> {
+    let Pod { namespace, name, uid, .. } = pod;
     let described = format!("pod {namespace}/{name} on node {node}");
     let terminating = Remaining::Terminating(format!("{described} is still terminating"));
-    if text(pod, "/metadata/deletionTimestamp").is_some() {
+    if pod.is_terminating {
         return Ok(Some(terminating));
     }
     // A StatefulSet's pod comes back under its name on another node; the UID protects that one.

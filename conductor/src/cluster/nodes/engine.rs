@@ -2,16 +2,20 @@
 //!
 //! An engine that fails or is silent is waited for like a node that is not ready: its API is down whenever a master is rebuilt.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use drivers::{
     DesiredCluster, Engine, Error, Mark, ObservedNode,
     engine::{Drain, NodeDrain, NodeReport},
 };
 use model::operation::Machine;
+use tokio::time::Instant;
 
 use super::{NodeChange, survey, wait::Wait};
 use crate::{cluster::job::Job, shared::Shared};
+
+/// The time that volumes get to detach from drained nodes. Deleting the server detaches the rest, but their pods then start minutes later.
+const DETACH_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Connects to the cluster's recorded endpoint, which a change of nodes does not move.
 pub(super) async fn connect(shared: &Shared, desired: &DesiredCluster, job: &Job) -> Result<Arc<dyn Engine>, Error> {
@@ -91,7 +95,7 @@ impl NodeChange<'_> {
         Ok(())
     }
 
-    /// Cordons these nodes, and waits until their workloads have left.
+    /// Cordons these nodes, and waits until their workloads and volumes have left.
     pub(super) async fn drain(&mut self, nodes: &[ObservedNode]) -> Result<(), Error> {
         if nodes.is_empty() {
             return Ok(());
@@ -100,10 +104,21 @@ impl NodeChange<'_> {
         let requests: Vec<NodeDrain> = nodes.iter().map(request).collect();
         let wait = Wait::for_drain(self.desired, format!("{} to drain", survey::named(nodes.iter().map(|node| &node.name))));
         self.pacer.renew().await?;
+        let mut emptied = None;
         loop {
             let reason = match self.engine().await?.drain(self.mark, &requests).await {
                 Ok(Drain::Done) => return Ok(()),
                 Ok(Drain::Waiting(reason)) => reason,
+                Ok(Drain::Detaching(reason)) => {
+                    let is_patient = emptied.get_or_insert_with(Instant::now).elapsed() < DETACH_TIMEOUT;
+                    let Some(pause) = wait.next_pause(self.shared, self.mark.operation, &reason).await.ok().filter(|_| is_patient) else {
+                        tracing::warn!(cluster = %self.desired.id, reason, "ending a drain although a volume has not detached");
+                        return Ok(());
+                    };
+                    self.pacer.report(&format!("waiting for volumes to detach: {reason}")).await;
+                    self.pacer.pause(pause).await?;
+                    continue;
+                }
                 Err(error) => unavailable(&error),
             };
             self.wait(&wait, &reason).await?;

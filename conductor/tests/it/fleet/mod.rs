@@ -138,6 +138,8 @@ pub(crate) struct Fleet {
     pub(crate) silent: bool,
     /// The node whose pods a disruption budget holds.
     pub(crate) blocked: Option<String>,
+    /// When the volumes of drained nodes detach.
+    pub(crate) detach_at: Option<Instant>,
     /// All changes, such as `cordon worker-1`.
     pub(crate) events: Vec<String>,
     /// Changes that hurt workloads or the control plane.

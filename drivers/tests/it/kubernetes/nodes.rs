@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use drivers::{
-    Access, Class, Engine,
+    Access, Class, Engine, Mark,
     engine::{Cordon, Drain, EngineNode, NodeDrain},
     kubernetes::{Client, KubernetesEngine},
 };
@@ -78,7 +78,47 @@ async fn a_drain_waits_for_the_budget_and_then_for_the_termination() {
     fake.with(|api| api.remove(&pod_path("db")));
     assert_eq!(engine.drain(&mark(1), &request()).await.unwrap(), Drain::Done);
     let count = |method: &str| fake.received().iter().filter(|request| request.method == method).count();
-    assert_eq!([count("PATCH"), count("POST"), count("DELETE")], [1, 3, 0], "repetitions only read");
+    assert_eq!([count("PATCH"), count("POST"), count("DELETE")], [2, 3, 0], "repetitions only read");
+}
+
+#[tokio::test]
+async fn a_drain_ignores_successors_on_the_node_even_under_a_new_owner() {
+    let fake = start();
+    let drain = async |mark: Mark| engine(&fake.listener.url()).drain(&mark, &request()).await.unwrap();
+    let waiting = |pod: &str| Drain::Waiting(format!("pod default/{pod} on node n1 is still terminating"));
+    ["operator", "web"].into_iter().for_each(|name| add_pod(&fake, name, "n1", |_| {}));
+    assert_eq!(drain(mark(1)).await, waiting("operator"));
+    add_pod(&fake, "operator", "n1", |_| {});
+    assert_eq!(drain(mark(2)).await, waiting("web"));
+    fake.with(|api| api.remove(&pod_path("web")));
+    assert_eq!((drain(mark(2)).await, terminating(&fake).len()), (Drain::Done, 0));
+
+    // An uncordon by the tenant, and another operation, each start anew.
+    fake.with(|api| api.patch(N1, &json!({"spec": {"unschedulable": false}})));
+    assert_eq!(drain(mark(2)).await, waiting("operator"));
+    add_pod(&fake, "operator", "n1", |_| {});
+    assert_eq!(drain(Mark { operation: uuid::Uuid::from_u128(10).into(), ..mark(2) }).await, waiting("operator"));
+    let engine = engine(&fake.listener.url());
+    engine.uncordon(&mark(2), &n1(&engine).await).await.unwrap();
+    assert!(!fake.with(|api| api.get(N1))["metadata"]["annotations"].to_string().contains("jeroboam"));
+}
+
+#[tokio::test]
+async fn a_drain_reports_the_volumes_of_a_ready_node_until_they_are_detached() {
+    let fake = start();
+    let drain = async |status: Value| {
+        fake.with(|api| api.patch(N1, &json!({ "status": status })));
+        engine(&fake.listener.url()).drain(&mark(1), &request()).await.unwrap()
+    };
+    add_pod(&fake, "db", "n1", |_| {});
+    assert!(matches!(drain(json!({"volumesInUse": ["data"]})).await, Drain::Waiting(_)));
+    fake.with(|api| api.remove(&pod_path("db")));
+    for status in [json!({}), json!({"volumesInUse": null, "volumesAttached": [{"name": "data"}]})] {
+        assert_eq!(drain(status).await, Drain::Detaching("volume data is still attached to node n1".to_owned()));
+    }
+    assert_eq!(drain(json!({"volumesAttached": null})).await, Drain::Done);
+    fake.with(|api| api.set_ready("n1", "Unknown"));
+    assert_eq!(drain(json!({"volumesInUse": ["data"]})).await, Drain::Done);
 }
 
 #[tokio::test]
