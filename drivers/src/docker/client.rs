@@ -12,10 +12,12 @@ use http::uri::Authority;
 use tokio::time::Instant;
 use traces::{Kind, Span};
 
-use crate::{access::Access, caller, docker::transport, error::Error, limit, observed::ObservedEngine};
+use crate::{access::Access, caller, docker::transport, error::Error, limit, observed::ObservedEngine, untrusted::cut};
 
 /// bollard's timeout in seconds; long enough that ours always fire first.
 const LIBRARY_LIMIT_S: u64 = 3600;
+/// The most bytes that are kept of an error response.
+const MAX_MESSAGE: usize = 4000;
 /// Backoff after an overload response.
 const OVERLOAD_BACKOFF: Duration = Duration::from_secs(2);
 /// The time for which the engine's status is reused. Thousands of clusters may share an engine, and its status is the same for all.
@@ -154,7 +156,10 @@ fn authority(address: &str, schemes: [&str; 2]) -> Option<Authority> {
 impl From<Failure> for CallError {
     fn from(failure: Failure) -> Self {
         Self::Error(match failure {
-            Failure::DockerResponseServerError { status_code, message } => return Self::Response(status_code, message),
+            Failure::DockerResponseServerError { status_code, mut message } => {
+                cut(&mut message, MAX_MESSAGE);
+                return Self::Response(status_code, message);
+            }
             Failure::SocketNotFoundError(path) => Error::Broken(format!("cannot connect to the Docker Engine: {path} does not exist")),
             Failure::HyperLegacyError { err } if err.is_connect() => {
                 Error::Broken(format!("cannot connect to the Docker Engine: {}", causes(&err)))

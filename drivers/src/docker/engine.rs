@@ -62,7 +62,7 @@ impl Engine for DockerEngine {
     async fn look(&self) -> Result<ObservedEngine, Error> {
         let look = async {
             let reported = self.client.docker()?.info().await.map_err(|failure| Error::from(CallError::from(failure)))?;
-            Ok(observe::engine(reported, Some(self.client.host())))
+            observe::engine(reported, Some(self.client.host())).bounded()
         };
         let requested = Instant::now();
         let status = with_timeout(limit::LOOK, "report its status", look).await;

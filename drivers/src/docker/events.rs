@@ -14,6 +14,7 @@ use futures::{
 use crate::{
     docker::{
         client::{CallError, Client},
+        meter::StreamLimit,
         name,
     },
     engine::{About, Hint},
@@ -30,7 +31,10 @@ pub(crate) fn hints(client: &Arc<Client>) -> BoxStream<'static, Result<Hint, Err
     let opened = stream::once(async move {
         let docker = client.docker()?;
         let options = EventsOptionsBuilder::new().filters(&name::of_events(&ACTIONS)).build();
-        Ok::<_, Error>(docker.events(Some(options)).map_err(|failure| Error::from(CallError::from(failure))))
+        // bollard may buffer more than the event that it returns. The reader opens a stream again when it has reached its limit.
+        Ok::<_, Error>(
+            StreamLimit::default().in_total(docker.events(Some(options))).map_err(|failure| Error::from(CallError::from(failure))),
+        )
     });
     opened.try_flatten().try_filter_map(|event| future::ready(Ok(hint(&event)))).boxed()
 }

@@ -15,6 +15,7 @@ pub(crate) mod containers;
 mod engine;
 pub(crate) mod events;
 pub(crate) mod images;
+mod meter;
 pub(crate) mod name;
 pub(crate) mod networks;
 pub(crate) mod observe;

@@ -17,7 +17,7 @@ use tokio::{io::AsyncWrite, time::Instant};
 
 use crate::{
     bounded_output::BoundedOutput,
-    docker::{client::CallError, spec},
+    docker::{client::CallError, meter::StreamLimit, spec},
     engine::{Execution, LogOptions},
     error::Error,
     limit,
@@ -54,6 +54,7 @@ fn query(options: &LogOptions) -> LogsOptions {
 }
 
 fn bounded(options: &LogOptions, output: BoxStream<'static, Result<Bytes, Error>>) -> BoxStream<'static, Result<Bytes, Error>> {
+    let output = StreamLimit::default().per_frame(output).boxed();
     let idle_timeout = (!options.follow).then_some(limit::SILENCE);
     BoundedOutput { remaining: options.bytes_max, drain: 0, idle_timeout, deadline: None, truncated: false, inner: Some(output) }.stream()
 }
@@ -78,9 +79,10 @@ pub(super) async fn start(
     }
     let options = CreateExecOptions { cmd: Some(words), attach_stdout: Some(true), attach_stderr: Some(true), ..options };
     let id = docker.create_exec(external_id, options).await.map_err(CallError::from)?.id;
+    let limit = StreamLimit::default();
     // Without `tty`, Docker frames even a terminal's output. bollard would take some raw bytes for the header of a frame.
-    match docker.start_exec(&id, Some(StartExecOptions::default())).await.map_err(CallError::from)? {
-        StartExecResults::Attached { output, input } => Ok(Started { id, output, input }),
+    match limit.open(docker.start_exec(&id, Some(StartExecOptions::default()))).await.map_err(CallError::from)? {
+        StartExecResults::Attached { output, input } => Ok(Started { id, output: limit.per_frame(output).boxed(), input }),
         StartExecResults::Detached => Err(Error::Broken("the Docker Engine ran the command without attaching its output".to_owned())),
     }
 }

@@ -7,19 +7,22 @@ use std::{fmt::Display, sync::Arc, time::Duration};
 
 use bollard::{API_DEFAULT_VERSION, BollardRequest, Docker, errors::Error as Failure};
 use futures::TryFutureExt;
+use http::Uri;
 use hyper_rustls::HttpsConnector;
 use hyper_util::{
     client::legacy::{
         Client,
-        connect::{Connect, HttpConnector},
+        connect::{HttpConnector, capture_connection},
     },
-    rt::{TokioExecutor, TokioTimer},
+    rt::{TokioExecutor, TokioIo, TokioTimer},
 };
 use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
+use tower::{BoxError, Service, ServiceExt as _};
 
 use crate::{
     access::{Access, Identity},
+    docker::meter::{self, Metered},
     error::Error,
 };
 
@@ -49,10 +52,18 @@ fn http() -> HttpConnector {
     http
 }
 
-fn over(connector: impl Connect + Clone + Send + Sync + 'static, address: String, limit_s: u64) -> Result<Docker, Failure> {
+fn over<C>(connector: C, address: String, limit_s: u64) -> Result<Docker, Failure>
+where
+    C: Service<Uri, Error: Into<BoxError>, Future: Send + Unpin> + Clone + Send + Sync + 'static,
+    C::Response: hyper::rt::Read + hyper::rt::Write + Send + Unpin,
+{
+    let connector = connector.map_response(|connection| TokioIo::new(Metered::new(TokioIo::new(connection))));
     let mut builder = Client::builder(TokioExecutor::new());
     let client = builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE).pool_max_idle_per_host(MAX_IDLE).build(connector);
-    let transport = move |request: BollardRequest| client.request(request).map_err(Failure::from);
+    let transport = move |mut request: BollardRequest| {
+        let connection = capture_connection(&mut request);
+        client.request(request).inspect_ok(move |response| meter::classify(response, &connection)).map_err(Failure::from)
+    };
     Docker::connect_with_custom_transport(transport, Some(address), limit_s, API_DEFAULT_VERSION)
 }
 

@@ -15,10 +15,15 @@ use crate::{
     access::{Access, Identity},
     caller::CallerTransport,
     error::Error,
+    untrusted::weight::Weight,
 };
 
 /// Limits of one request; a large cluster's `/state` is long.
 const LIMITS: Limits = Limits { whole: Duration::from_secs(8), connect: Duration::from_secs(3), bytes: 16 << 20 };
+/// The most memory of a response when it is parsed.
+const MAX_PARSED: usize = 128 << 20;
+/// The most bytes that are read of an error response.
+const MAX_ERROR_BODY: usize = 64 << 10;
 /// Backoff while a service is overloaded or has no leader.
 const OVERLOAD_BACKOFF: Duration = Duration::from_secs(2);
 /// Marathon's default port.
@@ -117,7 +122,14 @@ impl Client {
         if let Some(authorization) = &self.authorization {
             request.headers_mut().insert(header::AUTHORIZATION, authorization.clone());
         }
-        self.wire.send(service, request).await.map_err(transport_error)
+        let mut response = self.wire.send(service, request).await.map_err(transport_error)?;
+        if !response.status.is_success() {
+            response.body.truncate(MAX_ERROR_BODY);
+        }
+        if Weight::TREE.of(&response.body) > MAX_PARSED {
+            return Err(Error::Broken(format!("the response of {service} is too large")));
+        }
+        Ok(response)
     }
 }
 

@@ -55,7 +55,7 @@ pub(super) async fn look(client: &Client) -> Result<ObservedEngine, Error> {
     let info: Option<Info> = client.show("/v2/info").await?;
     let info = info.ok_or_else(|| Error::Broken("the endpoint is not a Marathon server: /v2/info was not found".to_owned()))?;
     let state = leading(client).await?;
-    Ok(observed(info.version, state))
+    observed(info.version, state).bounded()
 }
 
 /// Fetches the state of the leading master; the others know no agents.

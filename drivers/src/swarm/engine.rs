@@ -86,7 +86,7 @@ fn has_process(observed: &ObservedService, task: &Task) -> bool {
 #[async_trait]
 impl Engine for SwarmEngine {
     async fn look(&self) -> Result<ObservedEngine, Error> {
-        with_timeout(limit::LOOK, "describe the swarm", self.describe()).await
+        with_timeout(limit::LOOK, "describe the swarm", self.describe()).await?.bounded()
     }
 
     /// Covers only containers on the manager; changes on other nodes wait for the next poll.
