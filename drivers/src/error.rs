@@ -1,6 +1,6 @@
 //! Driver errors, classified by how the conductor must react.
 //!
-//! The messages end up in status reasons. No code matches on them.
+//! The messages end up in status reasons. No code matches on them. They may quote a tenant's API, so `Display` cuts them.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use model::operation::Failure;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The resource definitely does not exist.
-    #[error("not found: {0}")]
+    #[error("not found: {0:.4000}")]
     Gone(String),
     /// The backend is busy with this resource. Nothing was changed.
-    #[error("busy: {reason}")]
+    #[error("busy: {reason:.4000}")]
     Busy {
         /// The backend's message.
         reason: String,
@@ -23,16 +23,16 @@ pub enum Error {
         retry_after: Duration,
     },
     /// The resource is in the wrong state for the call, as when pausing a stopped container. Nothing was changed.
-    #[error("{0}")]
+    #[error("{0:.4000}")]
     State(String),
     /// A permanent rejection. Nothing was changed.
-    #[error("{0}")]
+    #[error("{0:.4000}")]
     Refused(String),
     /// A transient failure. The call had no effect, or one that a retry completes.
-    #[error("{0}")]
+    #[error("{0:.4000}")]
     Broken(String),
     /// A timeout, or the connection closed before the response. The effect may have happened, or may still.
-    #[error("no response: {0}")]
+    #[error("no response: {0:.4000}")]
     Timeout(String),
 }
 

@@ -49,7 +49,7 @@ pub mod registry;
 pub mod swarm;
 pub mod trust;
 pub mod tunnel;
-pub mod untrusted;
+mod untrusted;
 pub mod workload;
 
 pub use access::{Access, Identity};

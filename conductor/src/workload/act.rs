@@ -58,18 +58,20 @@ pub(crate) async fn call_container(
             return collect(execution, caller).await;
         }
     };
-    Ok(Effect { external_id: Some(seen.external_id.clone()), seen: Some(container_observation(&seen)), ..Effect::default() })
+    let seen = container_observation(&seen);
+    Ok(Effect { external_id: seen.engine_id.clone(), seen: Some(seen), ..Effect::default() })
 }
 
 /// Converts an observed container to its report.
 pub(crate) fn container_observation(seen: &ObservedContainer) -> ContainerObservation {
+    let seen = seen.clone().bounded();
     ContainerObservation {
         id: seen.id,
         status: seen.status.into(),
-        reason: seen.reason.clone(),
-        engine_id: Some(seen.external_id.clone()),
+        reason: seen.reason,
+        engine_id: Some(seen.external_id),
         exit_code: seen.exit_code,
-        serving: seen.serving.clone(),
+        serving: seen.serving,
     }
 }
 
@@ -97,7 +99,8 @@ pub(crate) async fn call_workload(
     }
     Ok(match engine.apply(mark, &DesiredWorkload::read(&encryption::decrypted(shared, workload).await?)?).await? {
         Progress::Done(seen) => {
-            Effect { external_id: Some(seen.external_id.clone()), workload: Some(workload_observation(&seen)), ..Effect::default() }
+            let seen = workload_observation(&seen);
+            Effect { external_id: seen.engine_id.clone(), workload: Some(seen), ..Effect::default() }
         }
         Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
     })
@@ -105,13 +108,14 @@ pub(crate) async fn call_workload(
 
 /// Converts an observed workload to its report.
 pub(crate) fn workload_observation(seen: &ObservedWorkload) -> WorkloadObservation {
+    let seen = seen.clone().bounded();
     WorkloadObservation {
         id: seen.id,
         status: seen.status.into(),
-        reason: seen.reason.clone(),
-        engine_id: Some(seen.external_id.clone()),
-        host: seen.host.clone(),
-        address: seen.address.clone(),
+        reason: seen.reason,
+        engine_id: Some(seen.external_id),
+        host: seen.host,
+        address: seen.address,
         replicas: seen.replicas,
         ready: seen.ready,
     }
