@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::HeaderMap;
 use input::percent::encoded;
 use model::{
-    Actor, Class, Command, Done, Outcome,
+    Actor, Class, Command, Done, IdempotencyKey, Outcome,
     idempotency::IdempotencyRecord,
     lookup::{Found, Ident},
     record::{self, Record},
@@ -263,12 +263,21 @@ impl Call<'_> {
     /// # Errors
     /// The refusal, 429 or 503.
     pub(crate) async fn write_as(&self, actor: Actor, command: Command) -> Result<Applied, Error> {
+        self.submit(actor, command, self.options.key.clone()).await
+    }
+
+    /// [`Self::write`] for a command that each repetition of a request must write again, whatever its idempotency key.
+    pub(crate) async fn write_each_time(&self, command: Command) -> Result<Applied, Error> {
+        self.submit(self.actor_of(&command), command, None).await
+    }
+
+    async fn submit(&self, actor: Actor, command: Command, key: Option<IdempotencyKey>) -> Result<Applied, Error> {
         if self.options.dry_run {
             return Err(Error::internal("a dry run attempted a write"));
         }
         // A short patch can produce a long command and a long response. This is the last moment at which they can be refused.
         self.memory.grow_to(estimate::request(command.encoded_len()))?;
-        let write = Write { actor: Some(actor), command, key: self.options.key.clone() };
+        let write = Write { actor: Some(actor), command, key };
         model::fault_point!("api::admission::before");
         let span = Span::child(Kind::Internal, || "raft.write".to_owned());
         let written = self.app.handle.write(write, self.deadline).await;

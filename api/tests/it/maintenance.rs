@@ -132,6 +132,15 @@ async fn a_credential_is_short_lived_and_audited() {
 }
 
 #[tokio::test]
+async fn a_repeated_idempotency_key_gets_another_audited_credential() {
+    let cluster = native().await;
+    let path = format!("{}/credentials", cluster.path);
+    let issue = async || cluster.server.post(&path, "{}").header("idempotency-key", "k").send().await.is(200).json();
+    assert_ne!(issue().await["status"]["clientKeyData"], issue().await["status"]["clientKeyData"]);
+    assert_eq!(cluster.get("/events").await.to_string().matches("viewer for").count(), 2);
+}
+
+#[tokio::test]
 async fn operators_edit_the_catalog_and_run_fleet_upgrades() {
     let cluster = native().await;
     let server = &cluster.server;

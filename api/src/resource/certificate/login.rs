@@ -69,9 +69,6 @@ pub(crate) async fn issue(call: &Call<'_>) -> Result<Reply<ExecCredential<'stati
     let (role, lifetime_s) = read(&mut fields);
     fields.finish()?;
     call.allow_any(role.rule)?;
-    if call.options.key.is_some() {
-        return Err(Error::invalid("each credential has its own audit record, so this request takes no idempotency key"));
-    }
     let max_s = u32::try_from(call.app.settings.credential_lifetime.as_secs()).unwrap_or(MAX_LIFETIME_S);
     let lifetime_s = Some(lifetime_s.unwrap_or(max_s)).filter(|seconds| *seconds <= max_s);
     let lifetime_s = lifetime_s.ok_or_else(|| Error::invalid(format!("lifetime must be at most {max_s} seconds in this cloud")))?;
@@ -87,7 +84,8 @@ pub(crate) async fn issue(call: &Call<'_>) -> Result<Reply<ExecCredential<'stati
         encrypt::authority(call, &secrets, Purpose::Cluster).await?.issue_client(&client).map_err(|error| signing_error(&error))?;
     let not_after = certificates::CertificateAuthority::not_after(&issued.certificate_pem).map_err(Error::internal)?;
     let expiration_timestamp = jiff::Timestamp::from_second(not_after).map_err(Error::internal)?.to_string();
-    call.write(Command::ClusterAccess(ClusterAccess { id: cluster.id, role: role.name.to_owned(), lifetime_s })).await?;
+    // Load balancers add a key to every write. No private key is stored, so a repetition gets a new credential, which needs its own event.
+    call.write_each_time(Command::ClusterAccess(ClusterAccess { id: cluster.id, role: role.name.to_owned(), lifetime_s })).await?;
     let status = Status { expiration_timestamp, client_certificate_data: &issued.certificate_pem, client_key_data: issued.key.pem() };
     Ok(Reply::json(&ExecCredential { api_version: API_VERSION, kind: "ExecCredential", status })?.with(header::CACHE_CONTROL, "no-store"))
 }
