@@ -83,6 +83,9 @@ pub struct Meta {
     /// Entries and files from up to this log index may have specs in plain text that are now encrypted or deleted; 0 if there are none.
     #[prost(uint64, tag = "240")]
     pub plaintext_until: u64,
+    /// The last cluster serial that was assigned below cluster version 16.
+    #[prost(uint64, tag = "250")]
+    pub old_clusters: u64,
 }
 
 /// The key of the row within its table.

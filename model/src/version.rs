@@ -13,6 +13,7 @@
 
 use crate::{
     Change,
+    cluster::Cluster,
     command::{Command, Proposal, RaiseVersion},
     context::{CommandResult, Context, Rejection, done, refuse},
     event::EventDraft,
@@ -21,11 +22,11 @@ use crate::{
     meta::Meta,
     outcome::Class,
     quota, record,
-    tables::Fault,
+    tables::{Fault, View},
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 15;
+pub const VERSION: u32 = 16;
 
 /// The cluster version of containers that serve, their streams, and encrypted specs.
 pub const SERVING: u32 = 15;
@@ -73,6 +74,9 @@ pub enum Gate {
     ContainerDetails,
     /// A workload that the engine refuses to create is deleted.
     RefusedWorkloadsAreDeleted,
+    /// One project neither halts nor delays a fleet upgrade, a cluster remembers its former trusts, and new clusters are told from old
+    /// ones ([`Coverage`]).
+    TenantIsolation,
 }
 
 impl Gate {
@@ -92,8 +96,29 @@ impl Gate {
             | Self::UpgradedKubeTag
             | Self::RotationChangesUser => 12,
             Self::ContainerDetails | Self::RefusedWorkloadsAreDeleted => SERVING,
+            Self::TenantIsolation => 16,
         };
         cluster_version >= since
+    }
+}
+
+/// The clusters to which a restriction applies that came with cluster version 16.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Coverage {
+    /// Those that were created at that version or later.
+    #[default]
+    New,
+    /// All clusters.
+    All,
+    /// No cluster.
+    None,
+}
+
+impl Coverage {
+    /// Whether the restriction applies to this cluster.
+    pub fn includes(self, view: &(impl View + ?Sized), cluster: &Cluster) -> Result<bool, Fault> {
+        let is_new = |meta: Meta| Gate::TenantIsolation.is_open(of(&meta)) && cluster.serial > meta.old_clusters;
+        Ok(self == Self::All || (self == Self::New && is_new(Meta::read(view)?)))
     }
 }
 
@@ -172,6 +197,9 @@ pub(crate) fn raise(context: &mut Context<'_>, command: &RaiseVersion) -> Comman
     let had_specs = context.meta.containers > 0 || context.meta.workloads > 0;
     if (present + 1..=command.version).contains(&SERVING) && had_specs && !context.meta.wrapped_by.is_empty() {
         context.meta.plaintext_until = context.index;
+    }
+    if Gate::TenantIsolation.is_open(command.version) && !Gate::TenantIsolation.is_open(present) {
+        context.meta.old_clusters = context.meta.clusters;
     }
     context.meta.version = command.version;
     context.changes.push(Change::Version);

@@ -12,6 +12,7 @@ use crate::{
     outcome::{Class, Done},
     record,
     tables::Fault,
+    version::{self, Gate},
 };
 
 /// The CAs that a command must carry.
@@ -130,17 +131,25 @@ pub(crate) fn delegated(context: &mut Context<'_>, cluster: ClusterId, trustor: 
         let stored = if stored.trust.is_none() {
             ClusterSecrets { trust: Some(trust), ..stored }
         } else {
-            ClusterSecrets { pending_trust: Some(trust), ..stored }
+            let former_trust_ids = former_trusts(context, &stored, stored.pending_trust.as_ref());
+            ClusterSecrets { pending_trust: Some(trust), former_trust_ids, ..stored }
         };
         put(context, stored);
     }
     Ok(())
 }
 
-/// Creates the pending trust active, once the nodes have it.
+fn former_trusts(context: &Context<'_>, stored: &ClusterSecrets, replaced: Option<&Trust>) -> Vec<String> {
+    const KEPT: usize = 8;
+    let replaced = replaced.filter(|_| Gate::TenantIsolation.is_open(version::of(&context.meta)));
+    replaced.map(|trust| &trust.trust_id).into_iter().chain(&stored.former_trust_ids).take(KEPT).cloned().collect()
+}
+
+/// Makes the pending trust active, once the nodes have it.
 pub(crate) fn activate_trust(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
     if let Some(stored) = query::of(context.tables, cluster)?.filter(|stored| stored.pending_trust.is_some()) {
-        put(context, ClusterSecrets { trust: stored.pending_trust.clone(), pending_trust: None, ..stored });
+        let former_trust_ids = former_trusts(context, &stored, stored.trust.as_ref());
+        put(context, ClusterSecrets { trust: stored.pending_trust.clone(), pending_trust: None, former_trust_ids, ..stored });
     }
     Ok(())
 }

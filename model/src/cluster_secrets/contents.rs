@@ -60,6 +60,7 @@ impl Contents {
             coming,
             trust,
             pending_trust,
+            former_trust_ids: _,
             provisioner,
             cluster: _,
             revision: _,

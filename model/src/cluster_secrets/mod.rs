@@ -146,6 +146,9 @@ pub struct ClusterSecrets {
     /// The pending trust of a credential rotation, until the nodes have it.
     #[prost(message, optional, tag = "122")]
     pub pending_trust: Option<Trust>,
+    /// The IDs of the last trusts that were replaced, the newest first. Each works until its trustee is deleted.
+    #[prost(string, repeated, tag = "123")]
+    pub former_trust_ids: Vec<String>,
     /// Keys that the provisioner has generated for the nodes, encrypted as the field [`PROVISIONER`].
     #[prost(message, optional, tag = "220")]
     pub provisioner: Option<Encrypted>,

@@ -63,6 +63,10 @@ impl ClusterSecrets {
     pub fn next_turn(&self) -> u32 {
         u32::from(self.trust.as_ref().is_some_and(|trust| trust.turn == 0))
     }
+    /// Whether this is one of the cluster's present or recent trusts.
+    pub fn has_trust(&self, id: &str) -> bool {
+        self.trust.iter().chain(&self.pending_trust).map(|trust| &trust.trust_id).chain(&self.former_trust_ids).any(|known| known == id)
+    }
     /// Returns the most recently created trust.
     pub fn last_trust(&self) -> Option<&Trust> {
         self.pending_trust.as_ref().or(self.trust.as_ref())
