@@ -1,6 +1,6 @@
 //! Leader task that drives [fleet upgrades](model::catalog::fleet). It keeps no state, so any leader continues them.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use drivers::registry::CATALOG;
 use model::{
@@ -9,7 +9,7 @@ use model::{
         self, CatalogEntry,
         fleet::{self, Eligibility, Fleet, State},
     },
-    cluster,
+    cluster::{self, Cluster},
     command::{FleetAdvance, WaveMember},
     driver::Subject,
     id::ClusterId,
@@ -34,7 +34,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 async fn round(shared: &Shared) -> Result<(), TaskError> {
     let entries = catalog::entries(&*shared.view().await?)?;
     for (entry, fleet) in entries.iter().filter_map(|entry| Some((entry, entry.fleet.as_ref()?))) {
-        let has_results = fleet.has_results(&*shared.view().await?)?;
+        let has_results = fleet.has_results(&*shared.view().await?, shared.handle.now_ms())?;
         let candidates =
             if fleet.state() == State::Running && fleet.wave.is_empty() { candidates(shared, entry, fleet).await? } else { Vec::new() };
         if has_results || !candidates.is_empty() {
@@ -47,30 +47,50 @@ async fn round(shared: &Shared) -> Result<(), TaskError> {
 }
 
 async fn candidates(shared: &Shared, entry: &CatalogEntry, fleet: &Fleet) -> Result<Vec<WaveMember>, TaskError> {
-    let (platform, mut due) = (shared.handle.platform(), Vec::new());
+    let (platform, mut due) = (shared.handle.platform(), BTreeMap::<String, Vec<ClusterId>>::new());
     let clusters = fleet::clusters(&*shared.view().await?, entry)?;
-    for cluster in clusters {
-        if due.len() == fleet.wave_size() {
-            break;
-        }
-        if is_due(&*shared.view().await?, entry, cluster, platform.wall.now_ms())? {
-            due.push(WaveMember { cluster, operation: platform.id().into() });
-        }
+    for id in clusters {
         tokio::task::yield_now().await;
+        let view = shared.view().await?;
+        if let Some(cluster) = cluster::query::by_id(&*view, id)?
+            && is_due(&*view, entry, &cluster, platform.wall.now_ms())?
+        {
+            due.entry(cluster.project_id).or_default().push(id);
+        }
     }
-    Ok(due)
+    let wave = in_turns(due.into_values().collect(), fleet);
+    Ok(wave.into_iter().map(|cluster| WaveMember { cluster, operation: platform.id().into() }).collect())
+}
+
+/// Takes one cluster of each project in turn. Each wave starts with another project, so one that cancels its upgrades cannot fill them all.
+fn in_turns<T: Copy>(mut projects: Vec<Vec<T>>, fleet: &Fleet) -> Vec<T> {
+    let first = (fleet.waves as usize).checked_rem(projects.len()).unwrap_or_default();
+    projects.rotate_left(first);
+    let turn = |turn: usize| projects.iter().filter_map(move |clusters| clusters.get(turn).copied());
+    (0..fleet.wave_size()).flat_map(turn).take(fleet.wave_size()).collect()
 }
 
 /// Adds the driver's checks, which apply does not know.
-fn is_due(view: &dyn View, entry: &CatalogEntry, id: ClusterId, wall_ms: u64) -> Result<bool, Fault> {
-    let Some(cluster) = cluster::query::by_id(view, id)? else { return Ok(false) };
-    if !matches!(fleet::eligibility(view, entry, &cluster, wall_ms)?, Eligibility::Due(_)) {
+fn is_due(view: &dyn View, entry: &CatalogEntry, cluster: &Cluster, wall_ms: u64) -> Result<bool, Fault> {
+    if !matches!(fleet::eligibility(view, entry, cluster, wall_ms)?, Eligibility::Due(_)) {
         return Ok(false);
     }
     let Some(driver) = CATALOG.iter().find(|driver| driver.name() == cluster.driver) else { return Ok(true) };
     let spec = |id| Ok::<_, Fault>(template::query::by_id(view, id)?.unwrap_or_default().spec);
     let (from, to) = (spec(cluster.template_id)?, spec(entry.successor.unwrap_or_default())?);
-    let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, id)?).masters;
+    let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?).masters;
     let subject = Subject { cluster: &cluster.wanted, template: &from };
     Ok(driver.maintains_clusters() && driver.check_upgrade(subject, masters).and(driver.check_template(subject, &to)).is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn projects_take_turns_in_a_wave_and_at_its_start() {
+        let limits = fleet::Limits { first_wave: 3, max_wave: 3, max_failures: 0 };
+        let wave = |waves| in_turns(vec![vec![1, 2, 3, 4], vec![9]], &Fleet { limits, waves, ..Fleet::default() });
+        assert_eq!([0, 1].map(wave), [[1, 9, 2], [9, 1, 2]]);
+    }
 }

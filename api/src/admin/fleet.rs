@@ -80,7 +80,7 @@ async fn response(call: &Call<'_>, view: &(dyn View + Sync)) -> Result<FleetResp
     let (entry, to) = entry(call, view)?;
     let fleet = entry.fleet.as_ref().ok_or_else(|| Error::missing("this template has no fleet upgrade"))?;
     let (mut waiting, wall_ms) = (BTreeMap::new(), call.app.handle.platform().wall.now_ms());
-    for id in fleet::clusters(view, &entry)?.into_iter().filter(|id| fleet.wave.iter().all(|member| member.cluster != *id)) {
+    for id in fleet::clusters(view, &entry)?.into_iter().filter(|id| fleet.running().all(|member| member.cluster != *id)) {
         let Some(cluster) = cluster::query::by_id(view, id)? else { continue };
         let reason = match fleet::eligibility(view, &entry, &cluster, wall_ms)? {
             Eligibility::Done => continue,
@@ -104,7 +104,7 @@ async fn response(call: &Call<'_>, view: &(dyn View + Sync)) -> Result<FleetResp
         max_failures,
         waves: fleet.waves,
         succeeded: fleet.succeeded,
-        running: fleet.wave.iter().map(member).collect::<Result<_, _>>()?,
+        running: fleet.running().map(member).collect::<Result<_, _>>()?,
         failed: fleet.failed.iter().map(member).collect::<Result<_, _>>()?,
         waiting,
     })

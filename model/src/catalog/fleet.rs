@@ -3,6 +3,11 @@
 //! The leader only proposes candidates. Apply checks each one again, starts a wave only after the last has ended, and halts on failures,
 //! so neither a change of leaders nor a repeated proposal can exceed a limit. A wave is at most as large as the number of upgrades that
 //! have succeeded.
+//!
+//! A tenant is root on its nodes, and can imitate any failure of an image. So failures are judged by their projects, not by their
+//! reasons: those of one project stop only that project, and its slow or paused upgrades delay no other.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
 
@@ -17,16 +22,22 @@ use crate::{
     context::{Abort, CommandResult, Context, check_revision, done_to, refuse},
     event::{EventDraft, Verdict},
     id::{ClusterId, NodeGroupId, OperationId, TemplateId},
+    meta,
     nodegroup::{self, NodeGroup},
     operation,
     outcome::Class,
     record::{self, Index},
     tables::{Fault, View},
     template,
+    version::Gate,
 };
 
 /// The greatest value of each of the [`Limits`].
 pub const MAX_LIMIT: u32 = 200;
+/// The time for which a wave waits for its last project.
+const PATIENCE_MS: u64 = 3_600_000;
+/// The most upgrades that run beside the current wave.
+const MAX_DELAYED: usize = 1000;
 
 /// The operator's limits of a fleet upgrade.
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -37,7 +48,7 @@ pub struct Limits {
     /// The size of the largest wave.
     #[prost(uint32, tag = "2")]
     pub max_wave: u32,
-    /// The number of failed upgrades that does not halt it yet.
+    /// The number of failed upgrades that does not stop a project yet, or, without the project that has most, all projects.
     #[prost(uint32, tag = "3")]
     pub max_failures: u32,
 }
@@ -60,7 +71,7 @@ pub struct Fleet {
     /// The number of waves that have started.
     #[prost(uint32, tag = "5")]
     pub waves: u32,
-    /// The upgrades that have not been counted yet.
+    /// The upgrades that the next wave waits for.
     #[prost(message, repeated, tag = "6")]
     pub wave: Vec<WaveMember>,
     /// The number of clusters whose masters and default workers it has upgraded.
@@ -69,6 +80,15 @@ pub struct Fleet {
     /// The upgrades that have failed.
     #[prost(message, repeated, tag = "8")]
     pub failed: Vec<WaveMember>,
+    /// Their number by project.
+    #[prost(btree_map = "string, uint32", tag = "9")]
+    pub failures: BTreeMap<String, u32>,
+    /// The open upgrades that their wave has stopped waiting for.
+    #[prost(message, repeated, tag = "10")]
+    pub delayed: Vec<WaveMember>,
+    /// Their projects, in order.
+    #[prost(string, repeated, tag = "11")]
+    pub delayed_projects: Vec<String>,
 }
 
 /// The state of a fleet upgrade.
@@ -100,36 +120,103 @@ impl Fleet {
         self.succeeded.max(self.limits.first_wave).min(self.limits.max_wave) as usize
     }
 
-    /// Whether an upgrade of the current wave has ended and is not counted yet.
-    pub fn has_results(&self, view: &(impl View + ?Sized)) -> Result<bool, Fault> {
+    /// Whether an upgrade has ended and is not counted yet, or the wave can stop waiting for one at this log time.
+    pub fn has_results(&self, view: &(impl View + ?Sized), now_ms: u64) -> Result<bool, Fault> {
         let mut counted = self.clone();
-        counted.count(view)?;
+        counted.count(view, now_ms)?;
         Ok(counted != *self)
     }
 
-    fn count(&mut self, view: &(impl View + ?Sized)) -> Result<(), Fault> {
-        for member in std::mem::take(&mut self.wave) {
-            // An operation that has been pruned from the history leaves no evidence of success.
-            let Some(operation) = operation::query::by_id(view, member.operation)? else {
-                self.failed.push(member);
-                continue;
-            };
-            let group = operation.group.map(|id| nodegroup::query::by_id(view, id)).transpose()?.flatten();
-            match operation.state() {
-                operation::State::Open => self.wave.push(member),
-                operation::State::Succeeded if group.is_some_and(|group| group.is_default) => {
-                    self.succeeded = self.succeeded.saturating_add(1)
-                }
-                operation::State::Failed | operation::State::Unknown => self.failed.push(member),
-                // A cancellation or a deletion is the tenant's decision, and says nothing about the template.
-                operation::State::Succeeded | operation::State::Cancelled | operation::State::Superseded => {}
+    /// Returns the upgrades that have not been counted yet.
+    pub fn running(&self) -> impl Iterator<Item = &WaveMember> {
+        self.delayed.iter().chain(&self.wave)
+    }
+
+    fn has_stopped(&self, project: &str) -> bool {
+        self.failures.get(project).is_some_and(|failures| *failures > self.limits.max_failures)
+    }
+
+    /// Whether a project is stopped, and no other has a cluster to upgrade.
+    fn has_stopped_all(&self, view: &(impl View + ?Sized), entry: &CatalogEntry) -> Result<bool, Fault> {
+        if !self.failures.keys().any(|project| self.has_stopped(project)) {
+            return Ok(false);
+        }
+        for id in clusters(view, entry)? {
+            let Some(cluster) = cluster::query::by_id(view, id)? else { continue };
+            if !self.has_stopped(&cluster.project_id) && eligibility(view, entry, &cluster, 0)? != Eligibility::Done {
+                return Ok(false);
             }
         }
-        if self.state() == State::Running && self.failed.len() > self.limits.max_failures as usize {
+        Ok(true)
+    }
+
+    fn count(&mut self, view: &(impl View + ?Sized), now_ms: u64) -> Result<(), Fault> {
+        let isolates = Gate::TenantIsolation.is_open(meta::cluster_version(view)?);
+        let (wave, delayed) = (std::mem::take(&mut self.wave), std::mem::take(&mut self.delayed));
+        let (mut wave, mut delayed) = (self.count_ended(view, wave, isolates)?, self.count_ended(view, delayed, isolates)?);
+        // Upgrades that hang in several projects may be the image's fault, and are waited for.
+        let active = BTreeSet::from_iter(wave.iter().chain(&delayed).filter(|open| !open.is_paused).map(|open| &open.project));
+        let is_late = |open: &Open| open.is_paused || (active.len() == 1 && now_ms >= open.accepted_ms.saturating_add(PATIENCE_MS));
+        if isolates && wave.iter().all(is_late) && wave.len() + delayed.len() <= MAX_DELAYED {
+            delayed.append(&mut wave);
+        }
+        [self.wave, self.delayed] = [&wave, &delayed].map(|all| all.iter().map(|open| open.member).collect());
+        self.delayed_projects = Vec::from_iter(BTreeSet::from_iter(delayed.into_iter().map(|open| open.project)));
+        let excused = self.failures.values().copied().max().unwrap_or_default();
+        if self.state() == State::Running && self.failed.len() > self.limits.max_failures.saturating_add(excused) as usize {
             self.set_state(State::Halted);
         }
         Ok(())
     }
+
+    /// Counts the upgrades that have ended, and returns the others.
+    fn count_ended(&mut self, view: &(impl View + ?Sized), members: Vec<WaveMember>, isolates: bool) -> Result<Vec<Open>, Fault> {
+        let mut open = Vec::new();
+        for member in members {
+            // An operation that has been pruned from the history leaves no evidence of success.
+            let Some(operation) = operation::query::by_id(view, member.operation)? else {
+                match cluster::query::by_id(view, member.cluster)? {
+                    None if isolates => {}
+                    cluster => self.fail(member, cluster.filter(|_| isolates).map(|cluster| cluster.project_id)),
+                }
+                continue;
+            };
+            let group = operation.group.map(|id| nodegroup::query::by_id(view, id)).transpose()?.flatten();
+            match operation.state() {
+                operation::State::Open => {
+                    open.push(Open {
+                        member,
+                        is_paused: operation.paused(),
+                        accepted_ms: operation.accepted_ms,
+                        project: operation.owner_id,
+                    });
+                }
+                operation::State::Succeeded if group.is_some_and(|group| group.is_default) => {
+                    self.succeeded = self.succeeded.saturating_add(1)
+                }
+                // A pause until the deadline, a cancellation or a deletion is the tenant's decision, and says nothing about the template.
+                operation::State::Failed if isolates && operation.paused() && operation.ended_ms >= Some(operation.deadline_ms) => {}
+                operation::State::Succeeded | operation::State::Cancelled | operation::State::Superseded => {}
+                operation::State::Failed | operation::State::Unknown => self.fail(member, isolates.then_some(operation.owner_id)),
+            }
+        }
+        Ok(open)
+    }
+
+    fn fail(&mut self, member: WaveMember, project: Option<String>) {
+        self.failed.push(member);
+        if let Some(project) = project {
+            *self.failures.entry(project).or_default() += 1;
+        }
+    }
+}
+
+/// An upgrade that has not ended.
+struct Open {
+    member: WaveMember,
+    project: String,
+    accepted_ms: u64,
+    is_paused: bool,
 }
 
 /// The place of one cluster in a fleet upgrade.
@@ -145,7 +232,7 @@ pub enum Eligibility {
 
 /// Returns the IDs of the clusters that have the entry's template or its successor.
 pub fn clusters(view: &(impl View + ?Sized), entry: &CatalogEntry) -> Result<Vec<ClusterId>, Fault> {
-    let mut ids = std::collections::BTreeSet::new();
+    let mut ids = BTreeSet::new();
     for template in entry.successor.into_iter().chain([entry.template]) {
         let keys = record::keys_by::<Cluster>(view, Index::ClusterByTemplate, template.bytes(), 16, usize::MAX)?;
         ids.extend(keys.iter().filter_map(|key| uuid::Uuid::from_slice(key).ok()).map(ClusterId::new));
@@ -176,6 +263,12 @@ pub fn eligibility(view: &(impl View + ?Sized), entry: &CatalogEntry, cluster: &
         Some(_) if observed.and_then(|observed| observed.health) != Some(Health::Healthy.into()) => "is not healthy",
         Some(_) if running.zip(target).is_none_or(|(from, to)| skew::check_upgrade(from, to).is_err()) => "runs an unsuitable version",
         Some(_) if group.is_none() && groups.iter().any(|group| group.image_id != old) => "has a node group with another image",
+        Some(_) if entry.fleet.as_ref().is_some_and(|fleet| fleet.has_stopped(&cluster.project_id)) => {
+            "is in a project with too many failed upgrades"
+        }
+        Some(_) if entry.fleet.as_ref().is_some_and(|fleet| fleet.delayed_projects.contains(&cluster.project_id)) => {
+            "is in a project with a paused or slow upgrade"
+        }
         Some(window) if !window.admits(wall_ms) => "is outside its window",
         Some(_) => return Ok(Eligibility::Due(group)),
     }))
@@ -190,10 +283,11 @@ fn find(context: &Context<'_>, template: TemplateId, revision: u64) -> Result<(C
 }
 
 fn store(context: &mut Context<'_>, previous: &CatalogEntry, fleet: Fleet) -> CommandResult {
-    if previous.fleet.as_ref().is_none_or(|before| (before.state, before.waves) != (fleet.state, fleet.waves)) {
+    let has_failure = previous.fleet.as_ref().is_some_and(|before| !fleet.failures.is_empty() && before.failures != fleet.failures);
+    if has_failure || previous.fleet.as_ref().is_none_or(|before| (before.state, before.waves) != (fleet.state, fleet.waves)) {
         let detail =
             format!("{}: {} waves, {} succeeded, {} failed", fleet.state().word(), fleet.waves, fleet.succeeded, fleet.failed.len());
-        let verdict = if fleet.state() == State::Halted { Verdict::Failure } else { Verdict::Success };
+        let verdict = if has_failure || fleet.state() == State::Halted { Verdict::Failure } else { Verdict::Success };
         context.event(EventDraft::operators("fleet", previous.template.to_string(), "updated").detail(detail).verdict(verdict));
     }
     record::replace(context.tables, Some(previous), &CatalogEntry { revision: context.index, fleet: Some(fleet), ..previous.clone() });
@@ -230,10 +324,14 @@ pub(crate) fn set(context: &mut Context<'_>, command: FleetSet) -> CommandResult
 pub(crate) fn advance(context: &mut Context<'_>, command: &FleetAdvance) -> CommandResult {
     let (entry, successor) = find(context, command.template, command.expected_revision)?;
     let Some(mut fleet) = entry.fleet.clone() else { return done_to(entry.template.bytes(), entry.revision) };
-    fleet.count(context.tables)?;
+    fleet.count(context.tables, context.at_ms)?;
+    if fleet.state() == State::Running && fleet.has_stopped_all(context.tables, &entry)? {
+        fleet.set_state(State::Halted);
+    }
+    let counted = CatalogEntry { fleet: Some(fleet.clone()), ..entry.clone() };
     if fleet.state() == State::Running && fleet.wave.is_empty() {
         for candidate in &command.candidates {
-            if fleet.wave.len() < fleet.wave_size() && start(context, (&entry, successor), candidate.cluster, candidate.operation)? {
+            if fleet.wave.len() < fleet.wave_size() && start(context, (&counted, successor), candidate.cluster, candidate.operation)? {
                 fleet.wave.push(*candidate);
             }
         }

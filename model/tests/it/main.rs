@@ -9,6 +9,7 @@ mod damage;
 mod entry;
 mod event;
 mod federation;
+mod fleet;
 mod format;
 mod golden;
 mod group_changes;
