@@ -86,6 +86,8 @@ pub struct Settings {
     pub key_store: Option<Arc<KeyStore>>,
     /// Whether a cluster gets a Keystone trust from its creator. Default: no.
     pub trusts: bool,
+    /// The clusters whose trust opens no other cluster. Default: new ones.
+    pub confine_trusts: model::version::Coverage,
     /// The declarations of the drivers that this release knows, in order of preference. Default: none.
     pub catalog: &'static [&'static dyn Capabilities],
     /// Rate limit per source address on this member. Default: unlimited.
@@ -136,6 +138,7 @@ impl Default for Settings {
             keyring: None,
             key_store: None,
             trusts: false,
+            confine_trusts: model::version::Coverage::New,
             catalog: &[],
             source_rate: None,
             project_rate: None,

@@ -228,6 +228,7 @@ fn api_settings(config: &Config) -> api::Settings {
         advertised: config.api.advertise.clone(),
         trust_forwarded: config.api.trust_forwarded,
         drivers: config.api.drivers.clone(),
+        confine_trusts: config.confine_trusts,
         tenant_machines: config.tenant_machines,
         own_ports: config.own_ports(),
         certificate_lifetime: config.api.certificate_lifetime,

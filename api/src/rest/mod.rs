@@ -4,6 +4,7 @@
 
 pub(crate) mod body;
 pub(crate) mod call;
+mod confinement;
 pub(crate) mod decode;
 pub(crate) mod dry_run;
 pub(crate) mod guard;

@@ -24,6 +24,7 @@ use crate::{
     rest::{
         body,
         call::{Call, ReadStamp},
+        confinement,
         guard::{Peer, wire},
         headers::RequestOptions,
         link,
@@ -216,6 +217,9 @@ async fn serve(
     if let Some(activity) = activity {
         activity.set_handling(true);
     }
+    if !call.caller.trust_id.is_empty() {
+        Box::pin(confinement::check(&call, &parts.method)).await?;
+    }
     let reply = (route.handler)(&call).await?;
     if parts.method != Method::GET {
         // Not every effect is a write to the log: membership changes and logins are others.
@@ -273,7 +277,7 @@ fn token(headers: &HeaderMap) -> Result<&str, Error> {
     token.to_str().map_err(|_| unknown())
 }
 
-fn unknown() -> Error {
+pub(super) fn unknown() -> Error {
     Error::unauthenticated("The request you have made requires authentication.")
 }
 

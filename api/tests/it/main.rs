@@ -9,6 +9,7 @@ mod bad_input;
 mod certificates;
 mod cloud;
 mod clusters;
+mod confinement;
 mod console;
 mod containers;
 mod cost;

@@ -35,7 +35,7 @@ pub(crate) fn node(master: bool, index: u8) -> Node {
     }
 }
 
-async fn write(server: &Server, command: Command) -> u64 {
+pub(crate) async fn write(server: &Server, command: Command) -> u64 {
     let written = server.handle.write(Write::system(command), soon()).await.unwrap();
     written.outcome.into_result().unwrap();
     written.index

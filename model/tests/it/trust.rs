@@ -218,3 +218,18 @@ fn delegation_needs_a_token_and_a_password() {
     let create = ClusterCreate { secrets: Some(bare), ..cluster_spec(11, id(1)) };
     assert_eq!(world.refused(Command::ClusterCreate(create)).code, "lender-incomplete");
 }
+
+#[test]
+fn only_clusters_from_version_16_on_count_as_new() {
+    use model::version::Coverage;
+    let mut world = World::at_version(15);
+    world.ready();
+    let covered = |world: &World, number| {
+        let cluster = model::cluster::query::by_id(&world.tables, id(number)).unwrap().unwrap();
+        [Coverage::New, Coverage::All, Coverage::None].map(|coverage| coverage.includes(&world.tables, &cluster).unwrap())
+    };
+    assert_eq!(covered(&world, 10), [false, true, false]);
+    world.done(Command::RaiseVersion(RaiseVersion { version: 16 }));
+    world.cluster(11, id(1));
+    assert_eq!([covered(&world, 10), covered(&world, 11)], [[false, true, false], [true, true, false]]);
+}

@@ -69,6 +69,8 @@ pub struct Config {
     pub drivers: drivers::registry::Settings,
     /// Whether Keystone users other than administrators may run privileged nodes on the Docker Engine.
     pub tenant_machines: bool,
+    /// The clusters whose trust opens no other cluster.
+    pub confine_trusts: model::version::Coverage,
     /// The configured address for the published ports of containers on that engine.
     pub publish_address: Option<std::net::IpAddr>,
     /// The listener for cluster autoscalers, if enabled.

@@ -18,6 +18,8 @@ use std::{
     time::Duration,
 };
 
+use model::version::Coverage;
+
 use super::{
     Audit, AuditFile, AuditWebhook, Cluster, Conductor, Config, Error, Events, Format, Layers, Log, Member, Peer, Runtime, Secrets, Stop,
     value::{self, Value, is_address},
@@ -53,6 +55,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         events: read.events()?,
         audit: read.audit()?,
         backup: read.backup()?,
+        confine_trusts: read.coverage("keystone.confine_trusts")?,
         tenant_machines: read.flag("drivers.docker.tenant_machines")?,
         publish_address: read.optional("drivers.docker.publish_address", Reader::host_address)?,
         autoscaler: read.optional("autoscaler.listen", Reader::autoscaler)?,
@@ -322,6 +325,15 @@ impl Reader<'_> {
         match self.0.get(key)? {
             (Value::Text(text), _) => Ok(text),
             _ => Err(self.invalid(key, "must be a string")),
+        }
+    }
+
+    fn coverage(&self, key: &str) -> Result<Coverage, Error> {
+        match self.text(key)? {
+            "new" => Ok(Coverage::New),
+            "all" => Ok(Coverage::All),
+            "none" => Ok(Coverage::None),
+            _ => Err(self.invalid(key, "must be new, all or none")),
         }
     }
 
