@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use drivers::KeyStore;
 use drivers::limit;
-use model::operation::Kind;
+use model::{operation::Kind, version::Coverage};
 use secrets::Keyring;
 use traces::Tracer;
 
@@ -50,6 +50,8 @@ pub struct Settings {
     pub keyring: Option<Keyring>,
     /// The address on which containers on this member's host publish their ports. Default: all of the host's.
     pub publish_address: Option<std::net::IpAddr>,
+    /// The bytes of one project's snapshots, and the clusters that this limit applies to.
+    pub snapshot_quota: (u64, Coverage),
     /// External store for CA keys. By default they are kept encrypted in the state.
     pub key_store: Option<Arc<KeyStore>>,
     /// Records a span for each attempt at a step. Off by default.
@@ -79,6 +81,7 @@ impl Default for Settings {
             events: None,
             keyring: None,
             publish_address: None,
+            snapshot_quota: (100 << 30, Coverage::New),
             key_store: None,
             tracer: Tracer::default(),
         }

@@ -214,6 +214,7 @@ fn conductor_settings(config: &Config) -> conductor::Settings {
         auto_finalize: config.cluster.auto_finalize,
         events: Some((config.events.keep, config.events.backlog)),
         stop: config.stop.conductor,
+        snapshot_quota: config.snapshot_quota,
         publish_address: config.publish_address(),
         ..conductor::Settings::default()
     }

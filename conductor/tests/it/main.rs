@@ -22,6 +22,7 @@ mod recovery;
 mod rolling;
 mod scripted;
 mod secured;
+mod snapshots;
 mod stacks;
 mod standby;
 mod trusts;

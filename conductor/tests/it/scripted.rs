@@ -21,6 +21,7 @@ use model::{
     cluster::Health,
     container::ContainerStatus,
     id::{ClusterId, ContainerId, WorkloadId},
+    snapshot::{Contents, Snapshot},
     workload::WorkloadStatus,
 };
 use tokio::sync::{Notify, broadcast};
@@ -63,6 +64,10 @@ pub(crate) struct RecordedCall {
 
 #[derive(Default)]
 pub(crate) struct World {
+    /// The snapshots that have objects in the store.
+    pub(crate) snapshots: Vec<model::id::SnapshotId>,
+    /// The clusters whose etcd never sends its snapshot.
+    pub(crate) slow_etcd: Vec<ClusterId>,
     /// The ID that the engine reports, if any.
     pub(crate) engine_id: Option<String>,
     pub(crate) networks: BTreeMap<ClusterId, u64>,
@@ -368,6 +373,20 @@ impl Provisioner for ScriptedBackend {
     }
     async fn engine_id(&self) -> Result<Option<String>, Error> {
         Ok(self.world(|world| world.engine_id.clone()))
+    }
+    fn takes_snapshots(&self) -> bool {
+        true
+    }
+    async fn take_snapshot(&self, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<Contents, Error> {
+        self.world(|world| world.snapshots.push(snapshot.id));
+        if self.world(|world| world.slow_etcd.contains(&cluster.id)) {
+            std::future::pending::<()>().await;
+        }
+        Ok(Contents { bytes: 4 << 20, ..Contents::default() })
+    }
+    async fn delete_snapshot(&self, _: &DesiredCluster, snapshot: &Snapshot) -> Result<(), Error> {
+        self.world(|world| world.snapshots.retain(|id| *id != snapshot.id));
+        Ok(())
     }
     fn repairs(&self) -> bool {
         self.world(|world| world.repairs.is_some())

@@ -157,6 +157,11 @@ mod tests {
         flate2::read::MultiGzDecoder::new(&compressed[..]).read_to_end(&mut whole).unwrap();
         assert!(whole == pieces.concat());
 
+        let later = format!("{}0", store::prefix(&snapshot, 2));
+        objects.put(later.clone(), Vec::new()).await.unwrap();
+        objects.delete(&snapshot).await.unwrap();
+        assert!(objects.get(&format!("{prefix}0")).await.is_err() && objects.get(&later).await.is_ok(), "a later attempt stays");
+        let snapshot = Snapshot { state: model::snapshot::State::Deleting.into(), ..snapshot };
         objects.delete(&snapshot).await.unwrap();
         assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
         let unmounted = Objects::Directory(directory.path().join("absent"));

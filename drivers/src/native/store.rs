@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use http::{Method, StatusCode};
-use model::snapshot::Snapshot;
+use model::snapshot::{Snapshot, State};
 use openstack::{HttpTransport, Limits, Secret, Transport as _};
 use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
 
@@ -88,6 +88,13 @@ fn remove(root: &Path, cluster: &str, snapshot: &str) -> io::Result<()> {
     ignoring(fs::remove_dir(root.join(cluster)), &[io::ErrorKind::NotFound, io::ErrorKind::DirectoryNotEmpty])
 }
 
+/// Removes the parts of one attempt, the last one first.
+fn remove_attempt(root: &Path, prefix: &str) -> io::Result<()> {
+    File::open(root)?;
+    let parts = Vec::from_iter((0..MAX_PARTS).map(|part| root.join(format!("{prefix}{part}"))).take_while(|path| path.exists()));
+    parts.iter().rev().try_for_each(fs::remove_file)
+}
+
 impl S3 {
     /// Returns `None` for an object that does not exist, unless it was to be written.
     async fn send(&self, method: Method, name: &str, body: Vec<u8>) -> Result<Option<Bytes>, Error> {
@@ -155,9 +162,13 @@ impl Objects {
         }
     }
 
-    /// Deletes the objects of all attempts.
+    /// Deletes the objects of all attempts in the record. While a snapshot is being created, a newer owner may be making a later one.
     pub(super) async fn delete(&self, snapshot: &Snapshot) -> Result<(), Error> {
         match self {
+            Self::Directory(root) if snapshot.state() == State::Creating => {
+                let (root, prefixes) = (root.clone(), Vec::from_iter((1..=snapshot.attempts).map(|attempt| prefix(snapshot, attempt))));
+                on_disk("delete files", move || prefixes.iter().try_for_each(|prefix| remove_attempt(&root, prefix))).await
+            }
             Self::Directory(root) => {
                 let (root, cluster, id) = (root.clone(), snapshot.cluster.to_string(), snapshot.id.to_string());
                 on_disk("delete files", move || remove(&root, &cluster, &id)).await
@@ -177,7 +188,8 @@ impl Store {
     /// Writes, reads and deletes a small object. `authorities` are further CAs of an S3 service.
     pub async fn check(&self, authorities: Option<&[u8]>) -> Result<(), Error> {
         // No cluster has the nil ID.
-        let (objects, probe) = (Objects::open(self, authorities)?, Snapshot { attempts: 1, ..Snapshot::default() });
+        let (objects, probe) =
+            (Objects::open(self, authorities)?, Snapshot { attempts: 1, state: State::Deleting.into(), ..Snapshot::default() });
         let name = format!("{}0", prefix(&probe, 1));
         objects.put(name.clone(), b"probe".to_vec()).await?;
         let read = objects.get(&name).await;

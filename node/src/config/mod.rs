@@ -69,6 +69,8 @@ pub struct Config {
     pub drivers: drivers::registry::Settings,
     /// Whether Keystone users other than administrators may run privileged nodes on the Docker Engine.
     pub tenant_machines: bool,
+    /// The bytes of one project's snapshots, and the clusters that this limit applies to.
+    pub snapshot_quota: (u64, model::version::Coverage),
     /// The clusters whose trust opens no other cluster.
     pub confine_trusts: model::version::Coverage,
     /// The configured address for the published ports of containers on that engine.

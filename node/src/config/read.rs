@@ -56,6 +56,10 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         audit: read.audit()?,
         backup: read.backup()?,
         confine_trusts: read.coverage("keystone.confine_trusts")?,
+        snapshot_quota: (
+            read.number("drivers.openstack.snapshot_quota_bytes", 1 << 20, i64::MAX)?,
+            read.coverage("drivers.openstack.snapshot_quota_clusters")?,
+        ),
         tenant_machines: read.flag("drivers.docker.tenant_machines")?,
         publish_address: read.optional("drivers.docker.publish_address", Reader::host_address)?,
         autoscaler: read.optional("autoscaler.listen", Reader::autoscaler)?,

@@ -2,9 +2,12 @@
 //!
 //! It runs beside the workers, so a slow store delays no operation except one that waits for a snapshot.
 
+mod quota;
+mod slots;
+
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use drivers::Error;
+use drivers::{DesiredCluster, Error, Provisioner};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use model::{
     Command, cluster,
@@ -15,12 +18,11 @@ use model::{
 };
 use tokio::time::{Instant, sleep};
 
+use self::slots::Claim;
 use crate::{error::TaskError, shared::Shared};
 
 const TICK: Duration = Duration::from_secs(1);
 const SCHEDULE_TICK: Duration = Duration::from_secs(30);
-/// The most snapshots that a member works on at a time.
-const CONCURRENT: usize = 4;
 /// The most unfinished snapshots of all members that one look reads.
 const MAX_UNFINISHED: usize = 10_000;
 /// The attempts at one snapshot, including those that a change of owners has interrupted.
@@ -70,31 +72,42 @@ async fn schedule(shared: &Shared) {
 }
 
 async fn work(shared: &Shared) {
-    // A cluster is in this map while one of its snapshots is worked on, and then until the time of its next turn.
-    let (mut running, mut turns) = (FuturesUnordered::new(), BTreeMap::<ClusterId, Option<Instant>>::new());
+    let (mut running, mut claims) = (FuturesUnordered::new(), BTreeMap::<ClusterId, Claim>::new());
+    let mut pauses = BTreeMap::<ClusterId, Instant>::new();
     loop {
         let next = tokio::select! {
             Some((cluster, pause)) = running.next() => Some((cluster, pause)),
             () = sleep(TICK) => None,
         };
-        turns.extend(next.map(|(cluster, pause): (ClusterId, Duration)| (cluster, Some(Instant::now() + pause))));
-        turns.retain(|_, turn| turn.is_none_or(|turn| turn > Instant::now()));
-        for (snapshot, epoch) in own_unfinished(shared).await.unwrap_or_default() {
-            if running.len() < CONCURRENT && !turns.contains_key(&snapshot.cluster) {
-                turns.insert(snapshot.cluster, None);
-                running.push(async move { (snapshot.cluster, Box::pin(advance(shared, snapshot, epoch)).await.unwrap_or(RETRY_PAUSE)) });
-            }
+        if let Some((cluster, pause)) = next {
+            claims.remove(&cluster);
+            pauses.insert(cluster, Instant::now() + pause);
+        }
+        pauses.retain(|_, end| *end > Instant::now());
+        let mut waiting = own_unfinished(shared).await.unwrap_or_default();
+        loop {
+            waiting.retain(|(snapshot, ..)| !claims.contains_key(&snapshot.cluster) && !pauses.contains_key(&snapshot.cluster));
+            let Some(index) = slots::next(claims.values(), waiting.iter().map(|(.., claim)| claim)) else { break };
+            let (snapshot, epoch, claim) = waiting.remove(index);
+            claims.insert(snapshot.cluster, claim);
+            running.push(async move { (snapshot.cluster, Box::pin(advance(shared, snapshot, epoch)).await.unwrap_or(RETRY_PAUSE)) });
         }
     }
 }
 
-/// Returns those to take before those to delete, and the oldest first.
-async fn own_unfinished(shared: &Shared) -> Result<Vec<(Snapshot, u64)>, TaskError> {
+/// Returns those that an operation waits for, then those to delete, which make room, then the other ones to take; the oldest first.
+/// Deletions that have failed come last.
+async fn own_unfinished(shared: &Shared) -> Result<Vec<(Snapshot, u64, Claim)>, TaskError> {
     let (view, mut own) = (shared.view().await?, Vec::new());
     for snapshot in snapshot::unfinished(&*view, MAX_UNFINISHED)? {
-        own.extend(shared.epoch_in(&view, snapshot.cluster)?.map(|epoch| (snapshot, epoch)));
+        let Some(epoch) = shared.epoch_in(&view, snapshot.cluster)? else { continue };
+        let project = cluster::query::by_id(&*view, snapshot.cluster)?.unwrap_or_default().project_id;
+        let is_awaited = (snapshot.state(), snapshot.trigger()) == (State::Creating, Trigger::MasterChange);
+        own.push((snapshot, epoch, Claim { project, is_awaited }));
     }
-    own.sort_by_key(|(snapshot, _)| (snapshot.state, snapshot.serial));
+    own.sort_by_key(|(snapshot, _, claim)| {
+        (!claim.is_awaited, snapshot.error.is_some(), snapshot.state() == State::Creating, snapshot.serial)
+    });
     Ok(own)
 }
 
@@ -140,10 +153,31 @@ async fn call(shared: &Shared, snapshot: &Snapshot) -> Result<Option<Contents>, 
     let desired = view.ok_or_else(|| Error::Gone("the cluster is gone".to_owned()))?.desired;
     let provisioner = shared.registry.provisioner(&desired)?;
     match snapshot.state() {
-        State::Creating => provisioner.take_snapshot(&desired, snapshot).await.map(Some),
+        State::Creating => take(shared, &*provisioner, &desired, snapshot).await.map(Some),
         _ if snapshot.attempts == 0 || (snapshot.contents.is_none() && !provisioner.takes_snapshots()) => Ok(None),
         _ => provisioner.delete_snapshot(&desired, snapshot).await.map(|()| None),
     }
+}
+
+/// Makes one attempt within the project's quota. Failed attempts count against no quota, so their objects are deleted at once.
+async fn take(shared: &Shared, provisioner: &dyn Provisioner, desired: &DesiredCluster, snapshot: &Snapshot) -> Result<Contents, Error> {
+    let discard = async |attempts| {
+        if attempts > 0
+            && let Err(error) = provisioner.delete_snapshot(desired, &Snapshot { attempts, ..snapshot.clone() }).await
+        {
+            tracing::warn!(cluster = %desired.id, snapshot = %snapshot.id, %error, "a failed attempt stays in the store until its snapshot is deleted");
+        }
+    };
+    discard(snapshot.attempts.saturating_sub(1)).await;
+    quota::check(shared, snapshot, 1).await?;
+    let taken = match provisioner.take_snapshot(desired, snapshot).await {
+        Ok(contents) => quota::check(shared, snapshot, contents.bytes).await.map(|()| contents),
+        failed => failed,
+    };
+    if taken.is_err() {
+        discard(snapshot.attempts).await;
+    }
+    taken
 }
 
 /// Returns whether a cluster that is being deleted has no snapshot left. Fails with the reason why one cannot be deleted.
