@@ -6,6 +6,7 @@
 use axum::body::Body;
 use http::header;
 use model::{
+    cluster,
     id::ClusterId,
     ledger::{self, TOKEN_PREFIX},
     ownership,
@@ -20,6 +21,7 @@ use crate::{
     error::Error,
     rest::{
         call::Call,
+        memory::{Charge, Holder, estimate},
         reply::{Either, MediaType, NoContent, Raw, Reply},
     },
 };
@@ -28,6 +30,8 @@ pub(crate) const PATH: &str = "/v1/join";
 
 /// The most characters of a node's reason for a failure.
 const MAX_REASON: usize = 500;
+/// The largest part of a snapshot.
+const PART_BYTES: usize = 3 << 20;
 
 pub(crate) enum Shell {}
 
@@ -60,12 +64,18 @@ fn read(call: &Call<'_>) -> Result<JoinRequest, Error> {
 /// Returns the script or a part of a snapshot, or 204 if the report is recorded or the script is not ready.
 pub(crate) async fn join(call: &Call<'_>) -> Result<Either<Reply<Raw<Shell>>, NoContent>, Error> {
     let request = read(call)?;
-    let owner = {
+    let (owner, memory) = {
         let view = call.read_local().await?.view;
         ledger::row(&*view, request.cluster, &format!("{TOKEN_PREFIX}{}", request.token))?.ok_or_else(denied)?;
-        ownership::query::of(&*view, request.cluster)?
+        let project = cluster::query::by_id(&*view, request.cluster)?.ok_or_else(denied)?.project_id;
+        let memory = Charge::new(&call.app.memory, Holder::of_project(project));
+        if request.part.is_some() {
+            memory.grow_to(estimate::request(PART_BYTES))?;
+        }
+        let owner = ownership::query::of(&*view, request.cluster)?
             .and_then(|row| row.owner())
-            .ok_or_else(|| Error::busy("the cluster has no owner now"))?
+            .ok_or_else(|| Error::busy("the cluster has no owner now"))?;
+        (owner, memory)
     };
     let response = call.app.handle.call(owner, method::JOIN, request.encode_to_vec().into(), call.deadline).await;
     let response = JoinResponse::decode(response.map_err(|error| Error::busy(error.to_string()))?).map_err(Error::internal)?;
@@ -73,7 +83,10 @@ pub(crate) async fn join(call: &Call<'_>) -> Result<Either<Reply<Raw<Shell>>, No
         JoinOutcome::Denied => Err(denied()),
         JoinOutcome::Unfit => Err(Error::invalid(response.text)),
         JoinOutcome::Noted => Ok(Either::Right(NoContent::nothing())),
-        JoinOutcome::Part => Ok(Either::Left(Reply::raw(Body::from(response.data)).with(header::CONTENT_TYPE, "application/gzip"))),
+        JoinOutcome::Part => {
+            memory.set(response.data.len())?;
+            Ok(Either::Left(Reply::raw(Body::from(memory.attach(response.data.into()))).with(header::CONTENT_TYPE, "application/gzip")))
+        }
         JoinOutcome::Script => Ok(Either::Left(Reply::raw(Body::from(response.text)).with(header::CACHE_CONTROL, "no-store"))),
     }
 }

@@ -15,6 +15,7 @@ use model::{
 };
 
 use super::{
+    downloads::Downloads,
     rotation, script, snapshot,
     state::{self, Boot, CONFIG, Credential, HEAD, Heartbeat, MASTERS, Slot, State, Token},
     store::Objects,
@@ -34,6 +35,7 @@ pub(super) async fn respond(
     epoch: u64,
     desired: &DesiredCluster,
     objects: Option<&Objects>,
+    downloads: &Downloads,
     request: &JoinRequest,
 ) -> Result<JoinResponse, Error> {
     let (store, name) = (desired.ledger.store()?, format!("{TOKEN_PREFIX}{}", request.token));
@@ -56,7 +58,7 @@ pub(super) async fn respond(
     if let Some(part) = request.part {
         let restore = state.restoring().filter(|restore| token.claim.is_some() && slot.is_master() && part < restore.parts);
         let Some((restore, objects)) = restore.zip(objects) else { return Ok(JoinOutcome::Denied.into()) };
-        return match snapshot::read(objects, desired, &restore.prefix, part).await {
+        return match downloads.run(&request.token, restore.parts, snapshot::read(objects, desired, &restore.prefix, part)).await {
             Ok(data) => Ok(JoinResponse { data: data.bytes().to_vec(), ..JoinOutcome::Part.into() }),
             Err(Error::Refused(text)) => Ok(JoinResponse { text, ..JoinOutcome::Unfit.into() }),
             Err(error) => Err(error),

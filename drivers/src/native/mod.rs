@@ -23,6 +23,7 @@ mod caches;
 mod capabilities;
 mod definition;
 mod describe;
+mod downloads;
 mod forecast;
 mod join;
 mod kubeadm;
@@ -110,6 +111,7 @@ struct Native {
     sweep: Sweep<TaggedResource>,
     caches: Caches,
     objects: Option<Objects>,
+    downloads: downloads::Downloads,
 }
 
 impl Native {
@@ -121,7 +123,16 @@ impl Native {
         let session =
             Session::new(&cloud.auth_url, cloud.credentials.clone(), Arc::clone(&transport)).at(cloud.interface, cloud.region.clone());
         let objects = settings.snapshots.as_ref().map(|store| Objects::open(store, cloud.authorities.as_deref())).transpose()?;
-        Ok(Self { settings, objects, session, transport, tenants: Tenants::default(), sweep: Sweep::default(), caches: Caches::default() })
+        Ok(Self {
+            settings,
+            objects,
+            downloads: downloads::Downloads::default(),
+            session,
+            transport,
+            tenants: Tenants::default(),
+            sweep: Sweep::default(),
+            caches: Caches::default(),
+        })
     }
 
     fn session(&self, project: &str) -> Result<Arc<Session>, Error> {
@@ -356,6 +367,6 @@ impl Provisioner for Native {
     }
 
     async fn join(&self, epoch: u64, cluster: &DesiredCluster, request: &JoinRequest) -> Result<JoinResponse, Error> {
-        Box::pin(join::respond(epoch, cluster, self.objects.as_ref(), request)).await
+        Box::pin(join::respond(epoch, cluster, self.objects.as_ref(), &self.downloads, request)).await
     }
 }

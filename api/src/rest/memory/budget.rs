@@ -46,6 +46,11 @@ impl Holder {
         if admin { Self::Admins(hasher.finish()) } else { Self::Project(hasher.finish()) }
     }
 
+    /// Returns the holder for a project's nodes, which is that of its users.
+    pub(crate) fn of_project(project_id: String) -> Self {
+        Self::of(&Caller { project_id, ..Caller::default() }, false)
+    }
+
     /// A number that tells holders apart; 0 for anonymous clients.
     pub(crate) const fn id(self) -> u64 {
         match self {
