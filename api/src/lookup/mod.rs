@@ -29,7 +29,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-pub(crate) use self::spec::{cluster, flavor_size, machines, template, version_in_use};
+pub(crate) use self::spec::{cluster, flavor_size, machines, root_volume, template, version_in_use};
 use self::{
     cache::Cache,
     reference::{Reference, Resolved},

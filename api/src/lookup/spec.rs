@@ -165,7 +165,7 @@ fn unique<const N: usize>(references: [Option<Reference<'_>>; N]) -> Vec<Referen
 }
 
 /// Returns the root volume size in gigabytes; 0 if there is none.
-fn root_volume(labels: &BTreeMap<String, String>) -> u64 {
+pub(crate) fn root_volume(labels: &BTreeMap<String, String>) -> u64 {
     labels.get(ROOT_VOLUME).and_then(|size| size.trim().parse().ok()).unwrap_or(0)
 }
 

@@ -484,6 +484,16 @@ async fn images_and_labels_that_break_the_skew_policy_are_refused() {
 }
 
 #[tokio::test]
+async fn a_group_cannot_drop_the_boot_volume_of_an_inherited_diskless_flavor() {
+    let bed = kubernetes().await;
+    let cluster = json!({ "name": "c", "cluster_template_id": "k34", "flavor_id": "diskless", "labels": { "boot_volume_size": "10" } });
+    bed.change("/v1/clusters", &cluster).await.is(202);
+    let group = |merge: bool| json!({ "name": "g", "labels": { "team": "a" }, "merge_labels": merge });
+    refused(bed.change("/v1/clusters/c/nodegroups", &group(false)).await, 400, "no root disk");
+    bed.change("/v1/clusters/c/nodegroups", &group(true)).await.is(202);
+}
+
+#[tokio::test]
 async fn a_subnet_that_nodes_cannot_use_is_refused() {
     let bed = kubernetes().await;
     let create = async |range: &str| {

@@ -212,7 +212,11 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     if !addressed {
         return Err(Error::class(Class::Conflict, "the cluster has no API address yet; create node groups when it is complete"));
     }
-    let facts = lookup::machines(call, request.flavor_id.as_deref(), request.image_id.as_deref(), &group.labels).await?;
+    // Labels that replace the cluster's can take away the boot volume that its flavor needs.
+    let loses_volume = lookup::root_volume(&cluster.wanted.labels) > 0 && lookup::root_volume(&group.labels) == 0;
+    let inherited = cluster.resolved.as_ref().and_then(|ids| ids.flavor.as_deref()).or(cluster.wanted.flavor_id.as_deref());
+    let flavor = request.flavor_id.as_deref().or(inherited.filter(|_| loses_volume && driver::creates_servers(call, &cluster.driver)));
+    let facts = lookup::machines(call, flavor, request.image_id.as_deref(), &group.labels).await?;
     versions::create_group(call, (&cluster, &template.spec), &group, facts.kube_version)?;
     if driver::creates_servers(call, &cluster.driver) {
         let inherited = cluster.resolved.as_deref().cloned().unwrap_or_default();
