@@ -85,6 +85,18 @@ async fn the_label_max_node_count_bounds_the_workers_only_with_autoscaling() {
 }
 
 #[tokio::test]
+async fn autoscaling_without_an_upper_bound_gets_a_warning() {
+    let warns = async |cluster: &OwnedCluster| cluster.get("/events").await.to_string().contains("scales nothing");
+    for (fields, expected) in [(json!({"labels": {"auto_scaling_enabled": true}}), true), (labels(true, 4), false), (json!({}), false)] {
+        assert_eq!(warns(&OwnedCluster::create("heat", "kubernetes", fields).await).await, expected);
+    }
+    let cluster = OwnedCluster::create("openstack", "kubernetes", json!({"docker_volume_size": 5})).await;
+    let patch = json!([{"op": "add", "path": "/labels/auto_scaling_enabled", "value": "true"}]);
+    cluster.server.patch(&cluster.path, &patch.to_string()).at("latest").send().await.is(202);
+    assert!(warns(&cluster).await);
+}
+
+#[tokio::test]
 async fn a_registered_node_is_removed_by_its_system_uuid_in_either_case() {
     let server = node(false, 0).external_id.unwrap();
     for system_uuid in [server.clone(), server.to_uppercase()] {

@@ -45,7 +45,9 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
     }
     let fields = cluster_fields(subject).into_iter().filter(|field| ignores(call, driver, subject, Setting::Field(field)));
     ignored.extend(fields.map(|field| format!("field {field}")));
-    let warnings: Vec<String> = warning(driver, &ignored).into_iter().chain(not_upgradable(call, driver, subject, masters)).collect();
+    let idle = idle_autoscaler(call, (driver, subject), max_node_count(call, driver, subject, workers)?.is_some());
+    let warnings: Vec<String> =
+        warning(driver, &ignored).into_iter().chain(not_upgradable(call, driver, subject, masters)).chain(idle).collect();
     Ok((!warnings.is_empty()).then(|| warnings.join("; ")))
 }
 
@@ -110,14 +112,23 @@ pub(crate) fn growth(call: &Call<'_>, view: &dyn View, cluster: &Cluster, (from,
     ranges.check_capacity(groups.iter().fold(added, |sum, group| sum.saturating_add(group.node_count))).map_err(Error::invalid)
 }
 
+fn autoscales(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> bool {
+    let enabled = subject.cluster.labels.get("auto_scaling_enabled").is_some_and(|value| defaults::boolean(value.trim()) == Some(true));
+    enabled && !ignores(call, driver, subject, Setting::Label("auto_scaling_enabled"))
+}
+
+/// Warns of an autoscaler without a group to scale. That is no error, because such a group can be added later.
+pub(super) fn idle_autoscaler(call: &Call<'_>, (driver, subject): (&str, Subject<'_>), has_bound: bool) -> Warning {
+    (!has_bound && autoscales(call, driver, subject))
+        .then(|| "auto_scaling_enabled scales nothing until a node group with the role worker has a max_node_count".to_owned())
+}
+
 /// Returns the upper bound of a new cluster's `default-worker`. The autoscaler discovers only groups that have one.
 ///
 /// # Errors
 /// 400 if the cluster starts with more workers.
 pub(super) fn max_node_count(call: &Call<'_>, driver: &str, subject: Subject<'_>, workers: u32) -> Result<Option<u32>, Error> {
-    let labels = &subject.cluster.labels;
-    let enabled = labels.get("auto_scaling_enabled").is_some_and(|value| defaults::boolean(value.trim()) == Some(true));
-    let autoscales = enabled && !ignores(call, driver, subject, Setting::Label("auto_scaling_enabled"));
+    let (labels, autoscales) = (&subject.cluster.labels, autoscales(call, driver, subject));
     match labels.get("max_node_count").and_then(|max| max.parse::<u32>().ok()).filter(|max| autoscales && *max != 0) {
         Some(max) if max < workers => {
             Err(Error::invalid(format!("node_count is {workers}, but the label max_node_count allows at most {max}")))

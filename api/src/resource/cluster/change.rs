@@ -58,6 +58,8 @@ pub(crate) async fn command(
     admission::growth(call, view, cluster, (masters, target.master_count))?;
     let subject = (cluster.driver.as_str(), Subject { cluster: &target.spec, template: &template });
     let mut warning = admission::relabel(call, subject, None, (&cluster.wanted.labels, &target.spec.labels))?;
+    let has_bound = groups.iter().any(|group| group.role == "worker" && group.max_node_count.is_some());
+    warning = warning.into_iter().chain(admission::idle_autoscaler(call, subject, has_bound)).reduce(|all, next| format!("{all}; {next}"));
     if let Some((old, new)) = target.group.as_mut().and_then(|new| Some((groups.iter().find(|old| old.id == new.id)?, new))) {
         warning = admission::relabel(call, subject, Some(&old.name), (&old.labels, &new.labels))?;
         resolve_group(call, (cluster, &template), old, new).await?;
