@@ -148,7 +148,8 @@ fn all(desired: &DesiredCluster, secured: Map<String, Value>) -> Result<Map<Stri
         ("external_network", Some(template.external_network_id.clone().unwrap_or_else(|| "public".to_owned()))),
         ("fixed_network", spec.fixed_network.clone()),
         ("fixed_subnet", spec.fixed_subnet.clone()),
-        ("dns_nameserver", template.dns_nameserver.clone()),
+        // Heat splits at the commas, and keeps the spaces.
+        ("dns_nameserver", template.dns_nameserver.as_ref().map(|servers| servers.split_whitespace().collect())),
         ("docker_volume_type", label("docker_volume_type")),
         ("network_driver", Some(template.network_driver.clone().unwrap_or_else(network_driver))),
         ("fixed_network_cidr", label("fixed_subnet_cidr")),
@@ -304,4 +305,16 @@ pub(super) fn missing(stack: &Stack, wanted: Map<String, Value>) -> Map<String, 
         present.as_deref() != Some(text.as_str())
     };
     wanted.into_iter().filter(differs).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_servers_reach_the_stack_without_spaces() {
+        let mut desired = DesiredCluster { coe: "swarm".to_owned(), ..DesiredCluster::default() };
+        desired.template.dns_nameserver = Some(" 192.0.2.1, 192.0.2.2".to_owned());
+        assert_eq!(all(&desired, Map::new()).unwrap()["dns_nameserver"], "192.0.2.1,192.0.2.2");
+    }
 }
