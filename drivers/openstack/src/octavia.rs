@@ -59,6 +59,16 @@ pub async fn of_cluster(session: &Session, cluster: &str) -> Result<Vec<Balancer
     Ok(balancers)
 }
 
+/// Lists the load balancers with exactly this description.
+///
+/// # Errors
+/// Fails if the request to Octavia fails.
+pub async fn described(session: &Session, description: &str) -> Result<Vec<Balancer>, Error> {
+    let mut balancers = list(session, &format!("description={}", encoded(description))).await?;
+    balancers.retain(|balancer| balancer.description.as_deref() == Some(description));
+    Ok(balancers)
+}
+
 /// Whether a description ends with this cluster's name. The ingress controller appends the version of the Ingress.
 fn names_cluster(description: &str, cluster: &str) -> bool {
     description.rsplit_once(", version: ").map_or(description, |(rest, _)| rest).ends_with(&format!("from cluster {cluster}"))

@@ -57,6 +57,22 @@ impl Cloud {
         Ok(if_accessible(cinder::zones(&self.session).await)?.unwrap_or_default())
     }
 
+    /// Returns the API's load balancer if it has failed or is being deleted. `template/cluster.yaml` sets its description.
+    pub(super) async fn failed_api_load_balancer(&self, cluster: ClusterId) -> Result<Option<octavia::Balancer>, Error> {
+        let found = if_accessible(octavia::described(&self.session, &format!("API of the cluster {cluster}")).await)?;
+        Ok(found.into_iter().flatten().find(|balancer| matches!(balancer.provisioning_status.as_str(), "ERROR" | "PENDING_DELETE")))
+    }
+
+    /// Starts deleting it with its parts, and returns whether there is none. Heat deletes the parts one by one, which Octavia refuses
+    /// while the load balancer is in `ERROR`.
+    pub(super) async fn delete_failed_api_load_balancer(&self, cluster: ClusterId) -> Result<bool, Error> {
+        let Some(balancer) = self.failed_api_load_balancer(cluster).await? else { return Ok(true) };
+        if balancer.provisioning_status == "ERROR" {
+            octavia::remove(&self.session, &balancer.id).await.map_err(transport_error)?;
+        }
+        Ok(false)
+    }
+
     /// Lists the load balancers that Kubernetes created for services and ingresses. They are outside the stack and block the deletion of its
     /// network. Without access to Octavia there seem to be none, and the deletion names their ports.
     pub(super) async fn service_load_balancers(&self, cluster: ClusterId) -> Result<Vec<octavia::Balancer>, Error> {

@@ -45,7 +45,8 @@ impl Project {
             let replacing = "waiting for Nova to delete the old server; if its hypervisor is dead, Nova must mark that as down first";
             return Ok((kind == Kind::ClusterHeal).then(|| replacing.to_owned()));
         }
-        let balancers = self.cloud.service_load_balancers(desired.id).await?.into_iter();
+        let api = if desired.spec.master_lb_enabled { self.cloud.failed_api_load_balancer(desired.id).await? } else { None };
+        let balancers = self.cloud.service_load_balancers(desired.id).await?.into_iter().chain(api);
         let balancers: Vec<_> = balancers.map(|balancer| format!("{} in {}", balancer.id, balancer.provisioning_status)).collect();
         Ok((!balancers.is_empty()).then(|| format!("waiting for Octavia to delete {}", named("load balancer", &balancers))))
     }

@@ -283,7 +283,8 @@ impl Project {
         // A running action would create more servers. The stack's deletion cancels it, and they are deleted beside that.
         let servers = if stack.phase() == Some(Phase::Working) { None } else { self.cloud.named_servers(desired.id).await? };
         let servers_gone = self.cloud.delete_servers(desired.id, servers.iter().flatten().collect()).await?;
-        Ok((desired.coe != "kubernetes" || self.cloud.delete_service_load_balancers(desired.id).await?) && servers_gone)
+        let api_is_deletable = !desired.spec.master_lb_enabled || self.cloud.delete_failed_api_load_balancer(desired.id).await?;
+        Ok((desired.coe != "kubernetes" || self.cloud.delete_service_load_balancers(desired.id).await?) && servers_gone && api_is_deletable)
     }
 
     pub(super) async fn machines(&self, desired: &DesiredCluster) -> Result<Vec<ObservedNode>, Error> {

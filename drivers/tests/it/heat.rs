@@ -569,3 +569,22 @@ async fn a_deletion_that_interrupts_an_update_deletes_the_servers_too() {
         assert_eq!(cloud.backend.look(|world, _| world.cloud.deleted_servers.len()), deleted);
     }
 }
+
+#[tokio::test]
+async fn a_failed_api_load_balancer_is_deleted_with_its_parts_before_the_stack() {
+    let (cloud, mut cluster) = (Cloud::new().await, desired(1));
+    let provisioner = cloud.provisioner();
+    made(&*provisioner, &cluster, 1).await.unwrap();
+    cluster.spec.master_lb_enabled = true;
+    for (id, of) in [("own", cluster.id), ("foreign", desired(2).id)] {
+        let description = format!("API of the cluster {of}");
+        let balancer = serde_json::json!({"id": id, "description": description, "provisioning_status": "ERROR", "pools": [{"id": id}]});
+        cloud.backend.cloud(|cloud| cloud.resources.all("loadbalancers").push(balancer));
+    }
+    let mark = mark(&cluster, 1, 2);
+    assert!(matches!(provisioner.delete(&mark, &cluster).await, Ok(Progress::Working { .. })));
+    assert_eq!(provisioner.look(&cluster).await.unwrap().unwrap().phase, Phase::Ready);
+    settled(|| provisioner.delete(&mark, &cluster)).await.unwrap();
+    let exists = |id| cloud.backend.cloud(|cloud| cloud.resources.find("loadbalancers", id).is_some());
+    assert_eq!((["own", "foreign"].map(exists), cloud.stacks(&cluster).1), ([false, true], 0));
+}
