@@ -19,5 +19,6 @@ mod stacks;
 mod swarm;
 mod swarm_mock;
 mod trusts;
+mod untrusted;
 mod volumes;
 mod watching;
