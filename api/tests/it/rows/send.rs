@@ -52,7 +52,7 @@ impl Observations {
     }
 }
 
-async fn send(stage: &Fixture, sent: &Sent<'_>, header: Option<(&str, &str)>) -> Answer {
+async fn send(stage: &Fixture, sent: &Sent<'_>, headers: impl IntoIterator<Item = (&str, &str)>) -> Answer {
     let mut ask = stage.server.ask(sent.verb, &sent.path);
     if sent.version != 1 {
         ask = ask.at(&format!("1.{}", sent.version));
@@ -64,7 +64,7 @@ async fn send(stage: &Fixture, sent: &Sent<'_>, header: Option<(&str, &str)>) ->
         Some(token) => ask.as_(token),
         None => ask.anonymous(),
     };
-    if let Some((name, value)) = header {
+    for (name, value) in headers {
         ask = ask.header(name, value);
     }
     ask.send().await
@@ -111,7 +111,7 @@ async fn versions(stage: &Fixture, call: &Call, played: &mut Observations) {
     }
 }
 
-/// Tries a trailing slash, and no `/v1` prefix.
+/// Tries a trailing slash, no `/v1` prefix, and the headers that `deploy/haproxy.cfg` adds.
 async fn spellings(stage: &Fixture, call: &Call, played: &mut Observations) {
     let (slashed, _) = fresh(stage, call, call.token, NEWEST).await;
     let (path, query) = slashed.path.split_once('?').unwrap_or((&slashed.path, ""));
@@ -122,6 +122,10 @@ async fn spellings(stage: &Fixture, call: &Call, played: &mut Observations) {
     let path = plain.path.trim_start_matches("/v1").to_owned();
     let answer = send(stage, &Sent { path, ..plain }, None).await;
     played.expect("without /v1", &answer, call.status(NEWEST));
+    let (proxied, _) = fresh(stage, call, call.token, NEWEST).await;
+    let key = stage.server.handle.platform().id().to_string();
+    let headers = [("idempotency-key", key.as_str()), ("x-forwarded-for", "192.0.2.1"), ("x-forwarded-proto", "https")];
+    played.expect("behind a load balancer", &send(stage, &proxied, headers).await, call.status(NEWEST));
 }
 
 /// Tries other callers.
