@@ -3,8 +3,7 @@
 use api::KeystoneSettings;
 use model::{
     Command,
-    cluster_secrets::trust::DelegatedTrust,
-    command::{Assign, Assignment, OperationEnd, StepBegin, StepEnd},
+    command::{Assign, Assignment, DelegatedTrust, OperationEnd, StepBegin, StepEnd},
     operation::{self, State, StepOutcome},
     ownership,
     version::Coverage,

@@ -1,8 +1,13 @@
 //! The route of booting nodes, and the list of a cluster's resources. The driver's tests cover the use of a valid token.
 
+use model::{
+    Command,
+    command::{LedgerWrite, RowChange},
+    ledger,
+};
 use serde_json::json;
 
-use crate::observed::OwnedCluster;
+use crate::observed::{OwnedCluster, write};
 
 #[tokio::test]
 async fn an_invalid_token_writes_nothing_and_is_rate_limited() {
@@ -30,6 +35,26 @@ async fn an_invalid_token_writes_nothing_and_is_rate_limited() {
         assert!(admitted <= 200, "there is no limit");
     }
     join(json!({"token": "x", "claim": "c"})).await.is(429);
+}
+
+#[tokio::test]
+async fn unread_parts_of_a_snapshot_use_up_only_their_projects_memory() {
+    let OwnedCluster { server, id, epoch, .. } = OwnedCluster::create("openstack", "kubernetes", json!({})).await;
+    let name = format!("{}{}", ledger::TOKEN_PREFIX, ledger::digest("secret"));
+    let changes = vec![RowChange { name, expected_revision: None, value: Some(b"{}".to_vec()) }];
+    write(&server, Command::LedgerWrite(LedgerWrite { cluster: id, epoch, changes, secret: None })).await;
+    crate::owner::start(&server);
+    let body = json!({"token": format!("{id}.secret"), "claim": "c", "part": 0}).to_string();
+    let request = || http::Request::post("/v1/join").header("host", "test").header("content-type", "application/json");
+    let fetch = async || server.raw(request().body(body.clone().into()).unwrap()).await;
+    let mut unread = Vec::new();
+    for _ in 0..60 {
+        unread.push(fetch().await);
+    }
+    assert_eq!([unread[49].status(), unread[59].status()], [200, 429]);
+    server.get("/v1/clusters").as_("other").send().await.is(200);
+    drop(unread);
+    assert_eq!(fetch().await.status(), 200);
 }
 
 #[tokio::test]

@@ -17,8 +17,8 @@ use crate::server::{Answer, Server, soon};
 pub(crate) struct OwnedCluster {
     pub(crate) server: Server,
     pub(crate) path: String,
-    id: ClusterId,
-    epoch: u64,
+    pub(crate) id: ClusterId,
+    pub(crate) epoch: u64,
 }
 
 /// Returns a node with a name and a server ID like Heat's.

@@ -16,7 +16,9 @@ use model::{
     ownership::{self, Reason},
     peer::{
         Ended, ExecuteRequest, ObserveClusterRequest, ObserveContainerRequest, ObserveContainerResponse, Obstacles, Orphan, OrphanReport,
-        Output, StatusRequest, method,
+        Output, StatusRequest,
+        join::{JoinOutcome, JoinResponse},
+        method,
         plan::{PlanNote, PlanRequest, PlanResponse},
     },
     snapshot::Trigger,
@@ -155,6 +157,7 @@ async fn end(handle: &Handle, operation: &Operation, epoch: u64) {
 impl CallHandler for Owner {
     async fn call(&self, _: MemberId, called: &str, body: Bytes) -> Result<Bytes, Refused> {
         match called {
+            method::JOIN => Ok(JoinResponse { data: vec![b'x'; 2 << 20], ..JoinOutcome::Part.into() }.encode_to_vec().into()),
             method::SESSION_INPUT => Ok(Bytes::new()),
             // A node group named `retired` is an obstacle.
             method::OBSTACLES => {
