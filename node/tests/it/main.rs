@@ -30,6 +30,7 @@ mod engine_id;
 mod group;
 mod input_files;
 mod json_output;
+mod large_objects;
 mod member;
 mod monitoring;
 mod packaging;

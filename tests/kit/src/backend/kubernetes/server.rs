@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use futures::{Stream, StreamExt as _, stream};
 use hyper::{Response, body::Bytes, http::request::Parts};
 use tokio::time::sleep;
 
@@ -53,6 +54,7 @@ struct State {
     /// The queued faults, each with the method that it waits for.
     faults: Vec<(String, Fault)>,
     received: VecDeque<Received>,
+    bulk: Option<Bytes>,
 }
 
 /// A running Kubernetes API; it ends when dropped.
@@ -64,6 +66,9 @@ pub struct FakeKubernetes {
 }
 
 impl FakeKubernetes {
+    /// The string that stands for the value of [`Self::set_bulk`].
+    pub const BULK: &str = "<bulk>";
+
     /// Listens on a free port of 127.0.0.1. It needs a Tokio runtime.
     pub fn start() -> Result<Self, Error> {
         let (address, state) = ((Ipv4Addr::LOCALHOST, 0).into(), Arc::new(Mutex::default()));
@@ -74,6 +79,11 @@ impl FakeKubernetes {
     /// Reads or changes the objects, between two requests.
     pub fn with<T>(&self, work: impl FnOnce(&mut Kubernetes) -> T) -> T {
         work(&mut lock(&self.state).kubernetes)
+    }
+
+    /// Serves this JSON in place of each string [`Self::BULK`], so that large objects cost the fake neither memory nor time.
+    pub fn set_bulk(&self, json: String) {
+        lock(&self.state).bulk = Some(json.into());
     }
 
     /// Queues a fault for the next request with this method that has none yet.
@@ -111,6 +121,11 @@ impl State {
     }
 }
 
+fn expanded(json: &str, bulk: &Bytes) -> impl Stream<Item = Bytes> + use<> {
+    let marker = format!("{:?}", FakeKubernetes::BULK);
+    stream::iter(Vec::from_iter(json.split(&marker).flat_map(|piece| [bulk.clone(), piece.to_owned().into()]).skip(1)))
+}
+
 async fn serve(state: Arc<Mutex<State>>, head: Parts, body: Bytes) -> Result<Response<Body>, Lost> {
     let request = KubernetesRequest::read("", &head, &body).ok_or(Lost)?;
     let (fault, response) = {
@@ -119,10 +134,18 @@ async fn serve(state: Arc<Mutex<State>>, head: Parts, body: Bytes) -> Result<Res
         if fault == Some(Fault::ConcurrentWrite) && kubernetes.get(&request.path).is_object() {
             kubernetes.set(&request.path, kubernetes.get(&request.path));
         }
-        let response = match (fault, kubernetes.watch(&request)) {
-            (Some(Fault::Status(code)), _) => listener::response(failure(code, "", "an injected fault")),
-            (_, Some(lines)) => listener::streamed(lines),
-            (_, None) => listener::response(kubernetes.execute(&request).0),
+        let response = match (fault, kubernetes.watch(&request), state.bulk.clone()) {
+            (Some(Fault::Status(code)), ..) => listener::response(failure(code, "", "an injected fault")),
+            (_, Some(lines), None) => listener::streamed(lines),
+            (_, Some(lines), Some(bulk)) => {
+                listener::streamed(lines.flat_map(move |line| expanded(&String::from_utf8_lossy(&line), &bulk)))
+            }
+            (_, None, bulk) => match (kubernetes.execute(&request).0, bulk) {
+                (answer, Some(bulk)) if answer.status == 200 && answer.body.is_object() => {
+                    listener::streamed(expanded(&answer.body.to_string(), &bulk))
+                }
+                (answer, _) => listener::response(answer),
+            },
         };
         (fault, response)
     };
