@@ -101,6 +101,8 @@ impl<T: AsyncRead + Unpin> AsyncRead for Metered<T> {
             }
         };
         if !fits {
+            // In a stream, bollard drops the cause of the error.
+            tracing::info!("closing a connection to a Docker Engine, whose response has reached its size limit");
             buffer.set_filled(start);
             return Poll::Ready(Err(io::Error::other("its response is too large")));
         }

@@ -572,7 +572,7 @@ async fn a_deletion_that_interrupts_an_update_deletes_the_servers_too() {
 
 #[tokio::test]
 async fn a_failed_api_load_balancer_is_deleted_with_its_parts_before_the_stack() {
-    let (cloud, mut cluster) = (Cloud::new().await, desired(1));
+    let (cloud, mut cluster) = (Cloud { backend: Backend::start_cloud().await.unwrap() }, desired(1));
     let provisioner = cloud.provisioner();
     made(&*provisioner, &cluster, 1).await.unwrap();
     cluster.spec.master_lb_enabled = true;

@@ -131,6 +131,6 @@ async fn docker_output_may_be_long_but_a_frame_or_an_event_may_not() {
     };
     assert_eq!(read(1).await, Ok(16 << 20));
     for error in [read(2).await.unwrap_err(), engine.watch().unwrap().hints.try_next().await.unwrap_err()] {
-        assert!(error.to_string().contains("too large"), "{error}");
+        assert!(error.to_string().contains("lost the connection"), "{error}");
     }
 }

@@ -59,23 +59,22 @@ fn end(world: &mut World, number: u128, works: bool) {
     world.end(id(number), epoch, if works { Succeeded } else { Failed }).unwrap();
 }
 
-/// Returns the clusters that get an upgrade before the halt.
-fn run(mut world: World, works: fn(u128) -> bool) -> Vec<u128> {
+/// Returns the clusters that get an upgrade, and the final state.
+fn run(mut world: World, works: fn(u128) -> bool) -> (Vec<u128>, State) {
     let tried = std::iter::from_fn(|| advance(&mut world).inspect(|number| end(&mut world, *number, works(*number)))).collect();
-    assert_eq!(fleet(&world).state(), State::Halted);
-    tried
+    (tried, fleet(&world).state())
 }
 
 #[test]
 fn the_failures_of_one_project_stop_only_that_project() {
-    assert_eq!(run(started(16, 0), |number| number >= 20), [10, 20, 21, 30]);
-    assert_eq!(run(started(16, 1), |number| number >= 21), [10, 11, 20, 21, 30]);
-    assert_eq!(run(started(15, 0), |number| number >= 20), [10]);
+    assert_eq!(run(started(16, 0), |number| number >= 20), (vec![10, 20, 21, 30], State::Halted));
+    assert_eq!(run(started(16, 1), |number| number >= 21), (vec![10, 11, 20, 21, 30], State::Running));
+    assert_eq!(run(started(15, 0), |number| number >= 20), (vec![10], State::Halted));
 }
 
 #[test]
 fn a_broken_image_halts_at_the_second_project() {
-    assert_eq!(run(started(16, 0), |_| false), [10, 20]);
+    assert_eq!(run(started(16, 0), |_| false), (vec![10, 20], State::Halted));
 }
 
 #[test]

@@ -45,7 +45,7 @@ fn start(directory: &Path, servers: &[FakeKubernetes]) -> Member {
     // The limit also counts the stacks of threads, whose number would depend on the host.
     member.set("runtime.workers", "2");
     member.launch_through(&["prlimit", &format!("--data={}", 1 << 30)]);
-    member.start(&["--bootstrap", "--tokens", &file("tokens".to_owned(), testkit::Token::new("secret", "p", "u", "member").toml())]);
+    member.start(&["--bootstrap", "--tokens", &file("tokens".to_owned(), testkit::group::Token::new("secret", "p", "u", "member").toml())]);
     member.status();
     let template = json!({"name": "t", "coe": "kubernetes", "driver": "attach", "image_id": "none"}).to_string();
     wait("the template", || post(&member.address, "/v1/clustertemplates", &template).0.contains("201"));
