@@ -69,7 +69,7 @@ async fn every_route_refuses_a_trust_except_those_that_scale_its_own_cluster() {
     for (method, pattern) in api::routes() {
         for name in ["other", "own"] {
             let path = Vec::from_iter(pattern.split('/').map(|part| if part.starts_with('{') { name } else { part })).join("/");
-            let request = || server.ask(&method.to_string(), &path).at("latest");
+            let request = || server.ask(method, &path).at("latest");
             if !request().anonymous().send().await.text.contains("requires authentication") {
                 continue;
             }

@@ -9,7 +9,11 @@ use std::{
     time::Duration,
 };
 
-use drivers::{Bytes, DesiredCluster, Engine, LogOptions, Phase, Provisioned, Registry, registry::Settings};
+use drivers::{
+    Bytes, DesiredCluster, Engine, LogOptions, Mark, Phase, Provisioned, Registry,
+    docker::{Client, DockerEngine},
+    registry::Settings,
+};
 use futures::{StreamExt as _, TryStreamExt as _, future, stream};
 use model::{cluster::Health, id::ClusterId};
 use serde_json::json;
@@ -17,7 +21,18 @@ use testkit::backend::{
     kubernetes::{FakeKubernetes, Node},
     listener::{self, Listener},
 };
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpListener,
+};
 use uuid::Uuid;
+
+const ID: Uuid = Uuid::from_u128(5);
+
+fn container() -> String {
+    let labels = json!({"jeroboam.cluster": ID, "jeroboam.container": ID, "jeroboam.epoch": "1", "jeroboam.name": "c"});
+    json!({"Id": "c", "Config": {"Labels": labels}, "State": {"Status": "running"}}).to_string()
+}
 
 fn engine(coe: &str, listener: &Listener) -> Arc<dyn Engine> {
     let provisioned = Provisioned {
@@ -115,22 +130,48 @@ async fn a_watch_that_ends_at_once_is_reopened_after_a_pause() {
 
 #[tokio::test]
 async fn docker_output_may_be_long_but_a_frame_or_an_event_may_not() {
-    let id = Uuid::from_u128(5);
-    let labels = json!({"jeroboam.cluster": id, "jeroboam.container": id, "jeroboam.epoch": "1", "jeroboam.name": "c"});
-    let container = json!({"Id": "c", "Config": {"Labels": labels}, "State": {"Status": "running"}}).to_string();
     let server = serve(move |uri| match uri {
         uri if uri.contains("tail=1") => (200, String::new(), format!("\x01\0\0\0\0\0\x40\0{}", "{".repeat(0x4000)), 1024),
         uri if uri.contains("tail=2") => (200, "\x01\0\0\0\x7f\0\0\0".to_owned(), "x".repeat(1 << 20), 64),
         uri if uri.contains("events") => (200, String::new(), format!("{{\"x\": \"{}\"}}\n", "x".repeat(1000)), 64_000),
-        _ => (200, container.clone(), String::new(), 0),
+        _ => (200, container(), String::new(), 0),
     });
     let engine = engine("swarm", &server);
     let read = async |tail| {
-        let logs = engine.logs(id.into(), &LogOptions { tail: Some(tail), bytes_max: u64::MAX, ..LogOptions::default() }).await.unwrap();
+        let logs = engine.logs(ID.into(), &LogOptions { tail: Some(tail), bytes_max: u64::MAX, ..LogOptions::default() }).await.unwrap();
         logs.try_fold(0, |total, chunk| future::ok(total + chunk.len())).await
     };
     assert_eq!(read(1).await, Ok(16 << 20));
     for error in [read(2).await.unwrap_err(), engine.watch().unwrap().hints.try_next().await.unwrap_err()] {
         assert!(error.to_string().contains("lost the connection"), "{error}");
     }
+}
+
+/// The kit's listener does not upgrade connections.
+#[tokio::test]
+async fn the_limit_of_a_frame_holds_on_an_upgraded_connection() {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let engine = DockerEngine::new(Arc::new(Client::new(&format!("tcp://{}", listener.local_addr().unwrap())).unwrap()), None);
+    let server = async {
+        loop {
+            let (mut socket, mut head) = (listener.accept().await.unwrap().0, String::new());
+            while !head.ends_with("\r\n\r\n") {
+                head.push(socket.read_u8().await.unwrap().into());
+            }
+            let response = if head.contains("/start") {
+                let frames = format!("\x01\0\0\0\0\0\0\x02ok\x01\0\0\0\x7f\0\0\0{}", "x".repeat(9 << 20));
+                format!("HTTP/1.1 101 UPGRADED\r\nconnection: upgrade\r\nupgrade: tcp\r\n\r\n{frames}")
+            } else {
+                format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{}", container())
+            };
+            socket.write_all(response.as_bytes()).await.and(socket.shutdown().await).and(socket.read_to_string(&mut head).await).ok();
+        }
+    };
+    let client = async {
+        let mark = Mark { cluster: ID.into(), epoch: 1, operation: ID.into() };
+        let mut output = engine.execute(&mark, ID.into(), "ls").await.unwrap().output;
+        assert_eq!(output.try_next().await, Ok(Some("ok".into())));
+        assert!(output.try_next().await.is_err_and(|error| error.to_string().contains("too large")));
+    };
+    tokio::select! { () = server => {}, () = client => {} }
 }
