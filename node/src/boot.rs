@@ -214,6 +214,7 @@ fn conductor_settings(config: &Config) -> conductor::Settings {
         auto_finalize: config.cluster.auto_finalize,
         events: Some((config.events.keep, config.events.backlog)),
         stop: config.stop.conductor,
+        snapshot_quota: config.snapshot_quota,
         publish_address: config.publish_address(),
         ..conductor::Settings::default()
     }
@@ -228,6 +229,7 @@ fn api_settings(config: &Config) -> api::Settings {
         advertised: config.api.advertise.clone(),
         trust_forwarded: config.api.trust_forwarded,
         drivers: config.api.drivers.clone(),
+        confine_trusts: config.confine_trusts,
         tenant_machines: config.tenant_machines,
         own_ports: config.own_ports(),
         certificate_lifetime: config.api.certificate_lifetime,

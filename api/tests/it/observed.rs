@@ -17,8 +17,8 @@ use crate::server::{Answer, Server, soon};
 pub(crate) struct OwnedCluster {
     pub(crate) server: Server,
     pub(crate) path: String,
-    id: ClusterId,
-    epoch: u64,
+    pub(crate) id: ClusterId,
+    pub(crate) epoch: u64,
 }
 
 /// Returns a node with a name and a server ID like Heat's.
@@ -35,7 +35,7 @@ pub(crate) fn node(master: bool, index: u8) -> Node {
     }
 }
 
-async fn write(server: &Server, command: Command) -> u64 {
+pub(crate) async fn write(server: &Server, command: Command) -> u64 {
     let written = server.handle.write(Write::system(command), soon()).await.unwrap();
     written.outcome.into_result().unwrap();
     written.index
