@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Turns a Debian root file system that has the packages of packages.txt into a Kubernetes node, with the layout of Kubernetes' image-builder.
-# PROGRAMS holds bin/{kubeadm,kubelet,kubectl,crictl,helm} and the CNI plugins in cni/; download.sh makes such a directory.
+# PROGRAMS holds bin/{kubeadm,kubelet,kubectl,crictl,helm}, the CNI plugins in cni/, and containerd and runc in runtime/; download.sh makes it.
 set -euo pipefail
 [ $# = 2 ] || { echo "usage: install.sh ROOT PROGRAMS" >&2; exit 2; }
 root=$1 programs=$2
@@ -17,6 +17,14 @@ install -Dm755 -t "$root/opt/cni/bin" "$programs"/cni/*
 mkdir -p "$root"/etc/{kubernetes/manifests,cni/net.d,containerd/{conf.d,certs.d}}
 
 version=$("$programs/bin/kubeadm" version -o short)
+if [ -d "$programs/runtime" ]; then
+    # Debian's package still provides the unit. This directory precedes its programs on the PATH.
+    install -m755 -t "$root/usr/local/bin" "$programs"/runtime/*
+    printf '%s\n' '[Service]' ExecStart= ExecStart=/usr/local/bin/containerd | put /usr/lib/systemd/system/containerd.service.d/10-local.conf
+elif [ "$(cut -d . -f 2 <<<"$version")" -ge 35 ] && [[ $(chroot "$root" containerd --version) =~ \ v?1\.[0-6]\. ]]; then
+    echo "install.sh: the image's containerd does not support Kubernetes $version; run download.sh again to get $programs/runtime" >&2
+    exit 1
+fi
 pause=$("$programs/bin/kubeadm" config images list --kubernetes-version "$version" | grep /pause:)
 sed "s,@PAUSE@,$pause," "$files/containerd.toml" | put /etc/containerd/config.toml
 put /usr/lib/systemd/system/kubelet.service <"$files/kubelet.service"
