@@ -24,6 +24,7 @@ use crate::{
 };
 
 const OUTSIDE: &str = "203.0.113.1";
+const API_PORTS: [u16; 3] = [9521, 9531, 9541];
 const SERVICES: &[&str] = &["neutron", "cinder", "heat", "glance", "nova", "octavia"];
 const CLIENT: &[&str] = &["python-openstackclient", "python-magnumclient==4.11.0", "python-heatclient", "python-octaviaclient"];
 
@@ -164,8 +165,8 @@ fn down() -> Result<()> {
 /// Starts the members that do not run, or restarts all with another binary. They keep their data and their configuration.
 fn start_members(binary: Option<&str>) -> Result<()> {
     let directory = format!("{}/members", run_directory());
-    let [copy, config, password, balancer] =
-        ["jeroboam", "jeroboam.toml", "password", "haproxy.cfg"].map(|name| format!("{directory}/{name}"));
+    let [copy, config, password, certificate] =
+        ["jeroboam", "jeroboam.toml", "password", "api.crt"].map(|name| format!("{directory}/{name}"));
     if let Some(binary) = binary {
         ensure!(files::exists(binary), "{binary} does not exist");
         members::kill(&directory)?;
@@ -179,13 +180,20 @@ fn start_members(binary: Option<&str>) -> Result<()> {
         let values = [("keystone", keystone.as_str()), ("password_file", &password), ("outside", OUTSIDE)];
         members::configure(&directory, &keystone, &files::template("test-cloud-heat.toml", &values)?)?;
         // Booting nodes of the driver `openstack` need TLS. HAProxy looks for the key beside the certificate.
-        let (certificate, names) = (format!("{directory}/api.crt"), format!("subjectAltName=IP:{OUTSIDE}"));
+        let names = format!("subjectAltName=IP:{OUTSIDE}");
         let request = cmd!("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=api -addext {names}");
         request.args(["-addext", "basicConstraints=CA:FALSE", "-out", &certificate, "-keyout", &format!("{certificate}.key")]).quietly()?;
-        files::write(&balancer, files::template("test-cloud-haproxy.cfg", &[("outside", OUTSIDE), ("certificate", &certificate)])?)?;
     }
-    members::start(&copy, &directory, [9521, 9531, 9541], json!({ "config": config }))?;
-    Daemon::new(&directory, "haproxy").start(cmd!("haproxy -f {balancer}"))?.wait_for_http(&format!("http://{OUTSIDE}:9511/"))?;
+    members::start(&copy, &directory, API_PORTS, json!({ "config": config }))?;
+    let mut haproxy = cmd!("haproxy -db -f deploy/haproxy.cfg").env("JEROBOAM_TLS_CERTIFICATE", &certificate);
+    for (name, port) in [("JEROBOAM_FRONT", 9511), ("JEROBOAM_TLS_FRONT", 9512), ("JEROBOAM_AUTOSCALER_FRONT", 9514)] {
+        haproxy = haproxy.env(name, &format!("{OUTSIDE}:{port}"));
+    }
+    for (number, port) in (1..).zip(API_PORTS) {
+        haproxy = haproxy.env(&format!("JEROBOAM_{number}"), &format!("127.0.0.1:{port}"));
+        haproxy = haproxy.env(&format!("JEROBOAM_AUTOSCALER_{number}"), &format!("127.0.0.1:{}", port + 3));
+    }
+    Daemon::new(&directory, "haproxy").start(haproxy)?.wait_for_http(&format!("http://{OUTSIDE}:9511/"))?;
     say!("three members behind http://{OUTSIDE}:9511/v1");
     Ok(())
 }

@@ -16,7 +16,7 @@ fn add_programs(root: &str, tree: &str, paths: &[String]) -> Result<()> {
     all.try_for_each(|path| files::copy(&format!("{root}{}", cmd!("chroot {root} realpath {path}").read()?), &format!("{tree}{path}")))
 }
 
-/// Writes an image to `ROOT/images`. Every image has the root's BusyBox and C library.
+/// Writes an image to `ROOT/images`. Its `PATH` has only programs that the upstream image has; the wrappers' shell is in `/opt/shell`.
 pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
     let (_directory, tree) = files::temporary()?;
     let (program, bin) = (base_name(name).split(':').next().unwrap_or(name), format!("{tree}/usr/local/bin/"));
@@ -25,20 +25,27 @@ pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
     files::set_mode(&format!("{tree}/tmp"), 0o1777)?;
     let runtime = ["libpthread.so.0", "libdl.so.2", "libm.so.6"].map(|name| format!("/lib/{}-linux-gnu/{name}", std::env::consts::ARCH));
     add_programs(root, &tree, &[&runtime[..], &["/bin/busybox".to_owned()]].concat())?;
-    cmd!("chroot {tree} /bin/busybox --install -s /bin").quietly()?;
+    let shell = if program == "busybox" { "/bin" } else { "/opt/shell" };
+    files::rename(&format!("{tree}/bin/busybox"), &format!("{tree}/opt/shell/busybox"))?;
+    cmd!("chroot {tree} /opt/shell/busybox --install -s {shell}").quietly()?;
     let mut config = json!({"Env": ["PATH=/usr/local/bin:/usr/sbin:/usr/bin:/bin"]});
     // The real program goes to /opt, and a wrapper takes its place.
     let wrap = |path: String| {
         files::copy(&path, &format!("{tree}/opt/"))?;
-        files::copy("scripts/machines/guest/container-wrapper", &format!("{bin}{program}"))
+        files::copy("scripts/machines/guest/container-wrapper", &format!("{bin}{}", base_name(&path)))
     };
     match program {
         "busybox" => config["Cmd"] = json!(["sh"]),
-        "pause" => config["Entrypoint"] = json!(["/bin/sleep", "2147483647"]),
+        "pause" => config["Entrypoint"] = json!(["/opt/shell/sleep", "2147483647"]),
         "etcd" => {
             wrap(programs::etcd()? + "/usr/bin/etcd")?;
-            for tool in ["etcdctl", "etcdutl"] {
-                files::copy(&format!("{}/usr/bin/{tool}", programs::etcd()?), &bin)?;
+            let tag = name.rsplit(':').next().unwrap_or_default();
+            let release = Vec::from_iter(tag.split(['.', '-']).take(3).filter_map(|number| number.parse::<u32>().ok()));
+            let (etcdctl, is_3_5) = (programs::etcd()? + "/usr/bin/etcdctl", tag.starts_with("3.5."));
+            if is_3_5 { files::copy(&etcdctl, &bin) } else { wrap(etcdctl) }?;
+            // Kubernetes built the earlier images itself, without this program.
+            if release >= if is_3_5 { vec![3, 5, 23] } else { vec![3, 6, 5] } {
+                files::copy(&(programs::etcd()? + "/usr/bin/etcdutl"), &bin)?;
             }
         }
         "coredns" => {
