@@ -36,6 +36,7 @@ impl Collection {
     pub const SERVER_GROUPS: Self = Self { target: Target::NOVA, path: "/os-server-groups", key: "server_group" };
     pub const VOLUMES: Self = Self { target: Target::CINDER, path: "/volumes", key: "volume" };
     pub const BALANCERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/loadbalancers", key: "loadbalancer" };
+    pub const LISTENERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/listeners", key: "listener" };
     pub const POOLS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/pools", key: "pool" };
 }
 

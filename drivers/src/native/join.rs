@@ -31,6 +31,7 @@ pub(super) const MAX_WRITES: u32 = 100;
 const HEARTBEAT_MS: u64 = 50_000;
 
 pub(super) async fn respond(
+    settings: &super::Settings,
     epoch: u64,
     desired: &DesiredCluster,
     objects: Option<&Objects>,
@@ -42,7 +43,7 @@ pub(super) async fn respond(
     };
     let token = match state::decode(&row)? {
         Credential::Boot(token) => token,
-        Credential::Rotation(follower) => return rotation::respond(epoch, desired, request, row, follower).await,
+        Credential::Rotation(follower) => return rotation::respond(settings, epoch, desired, request, row, follower).await,
     };
     if !admits(&token, request, store.now_ms()) {
         return Ok(JoinOutcome::Denied.into());

@@ -26,9 +26,12 @@ mod describe;
 mod forecast;
 mod join;
 mod kubeadm;
+mod members;
 mod owner;
 mod progress;
 mod resolve;
+mod restarts;
+mod restorable;
 mod rotation;
 pub mod scaling;
 mod script;
@@ -159,7 +162,7 @@ impl Native {
         for part in 0..snapshot.contents.as_ref().map_or(0, |contents| contents.parts) {
             snapshot::read(self.objects()?, cluster, &store::prefix(snapshot, snapshot.attempts), part).await?;
         }
-        Ok(())
+        Box::pin(restorable::check(&self.settings, cluster, snapshot)).await
     }
 
     /// Stores the public key of a new cluster's key pair, which only its creator can read.
@@ -250,7 +253,9 @@ impl Provisioner for Native {
 
     async fn repair(&self, cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
         let (state, session, id) = (owner::read(cluster).await?, self.session(&cluster.project_id)?, cluster.id.to_string());
-        let Some(spec) = state.config.as_ref().map(|config| spec::of(&state, config)) else { return Ok(Vec::new()) };
+        let Some(spec) = state.config.as_ref().map(|config| spec::of(&state, &config.admitting(&self.settings))) else {
+            return Ok(Vec::new());
+        };
         let (reconciler, now_ms) = (infrastructure::Reconciler::new(&session, &id), cluster.ledger.store()?.now_ms());
         let repair = Box::pin(async { Ok(reconciler.repair(&spec, &state.ledger, now_ms).await) });
         let results = with_timeout(limit::LOOK, "respond to a check for drift", repair).await?.into_iter();
@@ -260,7 +265,9 @@ impl Provisioner for Native {
     async fn pending(&self, cluster: &DesiredCluster, kind: Kind) -> Result<Pending, Error> {
         let state = owner::read(cluster).await?;
         let verdict = if kind == Kind::ClusterRotate { state.rotation_verdict(cluster.ledger.store()?.now_ms()) } else { state.verdict() };
-        let Verdict::Working(description) = verdict else { return Ok(Pending::default()) };
+        let Verdict::Working(description) = verdict else {
+            return Ok(Pending { description: state.awaited_restarts(&state.head.operation), join_token: None });
+        };
         Ok(Pending { description: Some(description), join_token: None })
     }
 
@@ -334,6 +341,14 @@ impl Provisioner for Native {
         self.edit_nodes(mark, cluster, Edit::Restore(snapshot)).await
     }
 
+    async fn finish_restore(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        Box::pin(self.restart_restored_pods(mark, cluster)).await
+    }
+
+    async fn announce_members(&self, cluster: &DesiredCluster) -> Result<(), Error> {
+        Box::pin(self.announce(cluster)).await
+    }
+
     async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
         Box::pin(self.rotate_ca(mark, cluster)).await
     }
@@ -356,6 +371,6 @@ impl Provisioner for Native {
     }
 
     async fn join(&self, epoch: u64, cluster: &DesiredCluster, request: &JoinRequest) -> Result<JoinResponse, Error> {
-        Box::pin(join::respond(epoch, cluster, self.objects.as_ref(), request)).await
+        Box::pin(join::respond(&self.settings, epoch, cluster, self.objects.as_ref(), request)).await
     }
 }

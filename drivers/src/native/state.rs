@@ -50,6 +50,9 @@ pub(super) struct Head {
     /// The last CA rotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<Rotation>,
+    /// The last restart of the system pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<super::restarts::Restarts>,
     /// The servers that the groups of an autoscaled cluster get, by [`NodeId::group`]. An empty group has no slot that could tell.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shapes: BTreeMap<String, Shape>,
@@ -92,6 +95,12 @@ pub(super) struct Rotation {
     /// The last time that silent nodes were notified, and the error of that.
     pub notified_ms: Option<u64>,
     pub problem: Option<String>,
+    /// A new certificate for the current CA, if that has expired or is about to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renewed: Option<String>,
+    /// Whether all masters are known to have the current CA's key, which is not so after a failed switch.
+    #[serde(default)]
+    pub masters_have_key: bool,
 }
 
 /// A node's part in a CA rotation. The owner's calls only create this record, and the node's requests change it.
@@ -104,6 +113,11 @@ pub(super) struct Follower {
     pub followed: String,
     pub failure: Option<String>,
     pub writes: u32,
+    /// The digest of the secret that the node has generated for this rotation, and whether a request has presented another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claim: Option<String>,
+    #[serde(default)]
+    pub is_contested: bool,
 }
 
 /// A row that a node's secret opens.

@@ -91,7 +91,8 @@ impl<'a> Step<'a> {
         self.edit(edit).await?;
         let (mut state, mut poll_after) = (self.owner.save(self.state, self.keys).await?, self.settings.cloud.poll);
         if state.head.settled_ms.is_none_or(|settled_ms| self.now_ms.saturating_sub(settled_ms) >= RECHECK_MS) {
-            let report = self.owner.pass(self.session, caches, Some(&spec::of(&state, state.require_config()?))).await?;
+            let report =
+                self.owner.pass(self.session, caches, Some(&spec::of(&state, &state.require_config()?.admitting(self.settings)))).await?;
             state = self.owner.state();
             state.record(&report, self.now_ms);
             state = self.owner.save(state, None).await?;

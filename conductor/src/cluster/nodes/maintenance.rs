@@ -73,6 +73,7 @@ impl NodeChange<'_> {
         let (listed, report) = (self.list().await?, self.await_report().await?);
         let masters: Vec<ObservedNode> = listed.iter().filter(|node| node.master).cloned().collect();
         self.settle(&listed, &survey::without_server(&listed, &report), &masters).await?;
+        self.until_done(|| provisioner.finish_restore(mark, desired)).await?;
         provisioner.publish_settings(desired).await
     }
 

@@ -2,6 +2,7 @@
 
 mod changes;
 mod fake;
+mod lived_in;
 mod rotation;
 mod scaling;
 mod stored;

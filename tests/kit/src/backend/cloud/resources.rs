@@ -47,6 +47,17 @@ impl Resources {
         self.collections.entry(kind).or_default()
     }
 
+    /// Returns all collections, and the number of IDs that were issued.
+    pub(crate) fn export(&self) -> (BTreeMap<String, Vec<Value>>, u64) {
+        (self.collections.iter().map(|(kind, all)| ((*kind).to_owned(), all.clone())).collect(), self.created)
+    }
+
+    /// Takes over the result of [`Self::export`].
+    pub(crate) fn import(&mut self, (collections, created): (BTreeMap<String, Vec<Value>>, u64)) {
+        self.collections.extend(collections.into_iter().map(|(kind, all)| (&*kind.leak(), all)));
+        self.created = created;
+    }
+
     /// Finds a resource by its ID.
     pub fn find(&self, kind: &str, id: &str) -> Option<&Value> {
         self.position(kind, id).map(|index| &self.list(kind)[index])

@@ -66,7 +66,12 @@ pub struct FakeKubernetes {
 impl FakeKubernetes {
     /// Listens on a free port of 127.0.0.1. It needs a Tokio runtime.
     pub fn start() -> Result<Self, Error> {
-        let (address, state) = ((Ipv4Addr::LOCALHOST, 0).into(), Arc::new(Mutex::default()));
+        Self::start_at((Ipv4Addr::LOCALHOST, 0).into())
+    }
+
+    /// Listens at this address.
+    pub fn start_at(address: std::net::SocketAddr) -> Result<Self, Error> {
+        let state = Arc::new(Mutex::default());
         let served = Arc::clone(&state);
         Ok(Self { listener: Listener::start(address, move |head, body| serve(Arc::clone(&served), head, body))?.with_http2(), state })
     }
