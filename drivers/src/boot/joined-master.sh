@@ -15,6 +15,7 @@ follow() {
 # The group of the short-lived credentials with the role viewer. kubeadm has bound that of the administrators.
 bind_viewers() {
     local subjects='subjects: [{kind: Group, name: "jeroboam:viewers"}]' role='roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole'
+    ! kube get clusterrolebindings jeroboam:view jeroboam:view-nodes >/dev/null 2>&1 || return 0
     apply_own <<CONFIG
 {apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: "jeroboam:view-nodes"},
  rules: [{apiGroups: [""], resources: [nodes, persistentvolumes], verbs: [get, list, watch]}]}
@@ -59,18 +60,36 @@ addon_grpc_files() {
     files+=("$folder"/autoscaler.{crt,key} "$addon_state/ca.crt")
 }
 
+# The owner does this (native/restarts.rs).
+restart_system_pods() { :; }
+
+# etcd before 3.5.24 may have stored a voter as a learner, and 3.6 then refuses to join. An update stores each voter's record again.
+rewrite_etcd_voters() {
+    local members voter='"ID":"([0-9]+)","name":"[^"]*",("peerURLs":[^]]*]),"clientURLs":[^]]*][}](.*)' affected='"etcdserver":"3[.]5[.]2[0-3]"'
+    local request=(curl -sSf -m 20 --noproxy '*' --cacert "$pki/etcd/ca.crt" --cert "$pki/apiserver-etcd-client.crt"
+        --key "$pki/apiserver-etcd-client.key")
+    [[ $("${request[@]}" "https://$1:2379/version") =~ $affected ]] || return 0
+    members=$("${request[@]}" "https://$1:2379/v3/cluster/member/list" -d '{}')
+    while [[ $members =~ $voter ]]; do
+        members=${BASH_REMATCH[3]}
+        await 60 "etcd's quorum" "${request[@]}" "https://$1:2379/v3/cluster/member/update" -d "{\"ID\": \"${BASH_REMATCH[1]}\", ${BASH_REMATCH[2]}}"
+    done
+}
+
 join_masters() {
     local peer address
     await 300 "the API server of another master" find_peer
     # The certificates have this master's addresses, which the cluster's shared configuration lacks.
     run_kubeadm init phase certs all --config "$folder/init.yaml"
     for address in $PREDECESSORS "$ADDRESS"; do ADDRESS=$address remove_etcd_member "$peer"; done
+    rewrite_etcd_voters "$peer"
     # The other masters have a quorum, so the data of an earlier try is not needed.
     find /var/lib/etcd -mindepth 1 -delete
     kube --server "https://$peer:$API_PORT" delete node "$(name)" --ignore-not-found
     # kubeadm starts the version in the cluster's configuration, which an upgrade changes here.
     write_kubeconfig "$folder/discovery.conf" "$peer:$API_PORT" "$(credentials)"
-    run_kubeadm init phase upload-config kubeadm --config "$folder/shared.yaml" --kubeconfig "$folder/discovery.conf"
+    has_own_configuration --server "https://$peer:$API_PORT" ||
+        run_kubeadm init phase upload-config kubeadm --config "$folder/shared.yaml" --kubeconfig "$folder/discovery.conf"
     run_kubeadm join --config "$folder/join.yaml"
 }
 
@@ -79,16 +98,15 @@ start_control_plane() {
     mkdir -p /var/lib/etcd
     clean_up
     [ -z "$KEYSTONE_AUTH" ] || write_keystone_auth_config
-    if [ "$START" = join ]; then
-        join_masters
-        return
-    fi
-    [ "$START" != snapshot ] || restore_snapshot
-    # Starting an existing cluster empty would hide the loss.
-    [ "$START" = init ] || [ -d /var/lib/etcd/member ] || fail "the only master has lost its etcd data"
-    run_kubeadm init --config "$folder/init.yaml" --skip-token-print
-    replace_stale_node
-    [ "$START" != snapshot ] || forget_other_masters
+    case $START in
+    init) run_kubeadm init --config "$folder/init.yaml" --skip-token-print ;;
+    join) join_masters ;;
+    restore) resume_control_plane ;;
+    snapshot)
+        restore_snapshot
+        resume_control_plane
+        ;;
+    esac
 }
 
 boot() {
@@ -106,5 +124,6 @@ boot() {
     [ ! -s "$folder/addons" ] || daemon addons keep_addons
     daemon settings follow_settings
     finish_boot
-    [ "$START" = init ] || upgrade_kubeadm_addons
+    [ "$START" != snapshot ] || await 300 "the removal of the former masters" forget_other_masters
+    [ "$START" = init ] || try_shared_objects || daemon shared-objects retry_shared_objects
 }

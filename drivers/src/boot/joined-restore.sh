@@ -10,30 +10,51 @@ fetch_part() {
     esac
 }
 
-restore_snapshot() {
-    local part image data=/var/lib/etcd tools=/run/jeroboam-etcd peer="https://$ADDRESS:2380"
-    find "$data" -mindepth 1 -delete
-    for ((part = 0; part < SNAPSHOT_PARTS; part++)); do
-        await 300 "part $part of the snapshot" fetch_part "$part"
-        (umask 077 && gzip -dc <"$folder/join.part" >>"$data/snapshot.db")
-    done
-    rm "$folder/join.part"
-    # Node images have no etcdutl, but etcd's container image does. These checks pull it if it is missing.
-    run_kubeadm init phase preflight --config "$folder/init.yaml"
-    image=$(kubeadm config images list --config "$folder/init.yaml" | grep '/etcd:')
+# mount_etcd_image CONFIGURATION: at $tools, and sets $image. kubeadm's checks pull it if it is missing, with containerd's registry settings.
+mount_etcd_image() {
+    run_kubeadm init phase preflight --config "$1"
+    image=$(kubeadm config images list --config "$1" | grep '/etcd:')
     ctr -n k8s.io images unmount --rm "$tools" 2>/dev/null || true
     mkdir -p "$tools"
     ctr -n k8s.io images mount "$image" "$tools"
+}
+
+# Sets $program; native/restorable.rs explains the choice.
+find_restore_program() {
+    local image
+    mount_etcd_image "$folder/init.yaml"
+    program=$tools/usr/local/bin/etcdutl
+    [ ! -x "$program" ] || return 0
+    if [[ ${image##*:} =~ ^v?3\.5\. ]]; then program=$tools/usr/local/bin/etcdctl; else mount_etcd_image "$folder/restore.yaml"; fi
+    [ -x "$program" ] || fail "the image $image lacks ${program##*/}"
+}
+
+free_space() { df --output=avail "$1" | tail -n 1; }
+
+# The data on the volume stays until the restored data is complete.
+restore_snapshot() {
+    local part program data=/var/lib/etcd file=/var/lib/snapshot.db tools=/run/jeroboam-etcd peer="https://$ADDRESS:2380"
+    find_restore_program
+    rm -rf "$file" "$data/snapshot.db" "$data/restored"
+    # The volume must also hold the restored copy.
+    [ $((2 * $(free_space /var/lib))) -ge "$(free_space "$data")" ] || file=$data/snapshot.db
+    for ((part = 0; part < SNAPSHOT_PARTS; part++)); do
+        await 300 "part $part of the snapshot" fetch_part "$part"
+        (umask 077 && gzip -dc <"$folder/join.part" >>"$file")
+    done
+    rm "$folder/join.part"
     # Clients that have seen later revisions must list again, also after a second restore of one snapshot.
-    "$tools/usr/local/bin/etcdutl" snapshot restore "$data/snapshot.db" --data-dir "$data/restored" --name "$(name)" \
-        --initial-cluster "$(name)=$peer" --initial-advertise-peer-urls "$peer" --bump-revision "$(date +%s)000" --mark-compacted
+    "$program" snapshot restore "$file" --data-dir "$data/restored" --name "$(name)" --initial-cluster "$(name)=$peer" \
+        --initial-advertise-peer-urls "$peer" --bump-revision "$(date +%s)000" --mark-compacted 2>"$folder/errors" ||
+        fail "the snapshot cannot be restored: $(tail -n 1 "$folder/errors")"
     ctr -n k8s.io images unmount --rm "$tools"
+    [ ! -d "$data/member" ] || mv "$data/member" "$data/restored/former"
     mv "$data/restored/member" "$data"
-    rm -r "$data/restored" "$data/snapshot.db"
+    rm -r "$data/restored" "$file"
 }
 
 # kubeadm finds etcd's members by their pods, and the restored ones have the addresses of servers that are gone.
 forget_other_masters() {
-    kube delete nodes -l node-role.kubernetes.io/control-plane --field-selector "metadata.name!=$(name)" --wait=false
-    kube -n kube-system delete pods -l tier=control-plane --field-selector "spec.nodeName!=$(name)" --force --wait=false
+    kube delete nodes -l node-role.kubernetes.io/control-plane --field-selector "metadata.name!=$(name)" --wait=false &&
+        kube -n kube-system delete pods -l tier=control-plane --field-selector "spec.nodeName!=$(name)" --force --wait=false
 }

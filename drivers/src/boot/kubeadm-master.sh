@@ -151,11 +151,13 @@ upgrade_kubeadm_addons() {
     versions=$(kube get nodes -l node-role.kubernetes.io/control-plane -o 'jsonpath={range .items[*]}{.status.nodeInfo.kubeletVersion}{"\n"}{end}')
     [ "$(sort -u <<<"$versions" | wc -l)" = 1 ] || return 0
     [[ $(kube -n kube-system get daemonset kube-proxy --ignore-not-found -o 'jsonpath={..image}') =~ :(.*) ]] || return 0
-    [[ ${BASH_REMATCH[1]} == *"$version" ]] || run_kubeadm init phase addon all --config "$folder/init.yaml"
+    [[ ${BASH_REMATCH[1]} == *"$version" ]] || run_kubeadm init phase addon all --config "$folder/init.yaml" --kubeconfig "$KUBECONFIG"
 }
 
 # The built-in pod network lists the nodes with the kubelet's credentials.
 allow_listing_nodes() {
+    # Even a write that changes nothing goes to the user's admission webhooks, which a new master cannot reach yet.
+    ! kube get clusterrole,clusterrolebinding jeroboam:list-nodes >/dev/null 2>&1 || return 0
     apply_own <<CONFIG
 {apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: "jeroboam:list-nodes"},
  rules: [{apiGroups: [""], resources: [nodes], verbs: [list, watch]}]}

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use certificates::CertificateAuthority;
 use http::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     Settings, describe,
@@ -38,7 +39,7 @@ impl<'a> Api<'a> {
         let provisioned = super::require(describe::provisioned(desired, state))?;
         addresses::check("cluster", &provisioned, &settings.cloud.api_cidr)?;
         let (address, store) = (super::require(provisioned.api_address)?, desired.ledger.store()?);
-        let access = desired.authorities.access(store.wall_ms(), LIFETIME).await?;
+        let access = desired.authorities.clone().renewing(true).access(store.wall_ms(), LIFETIME).await?;
         Ok(Self { desired, client: Client::new(&address, access)?.through(store.tunnel(desired.id).await?) })
     }
 
@@ -48,8 +49,23 @@ impl<'a> Api<'a> {
         Ok(found["gitVersion"].as_str().unwrap_or_default().chars().take(64).collect())
     }
 
+    /// Reads an object, if it exists.
+    pub(super) async fn get(&self, path: &str) -> Result<Option<Value>, Error> {
+        with_timeout(limit::LOOK, "return an object", self.client.get(path)).await
+    }
+
+    /// Makes a change. An admission webhook may take longer than a read.
+    pub(super) async fn send(&self, method: Method, path: &str, body: &Payload) -> Result<(), Error> {
+        with_timeout(limit::CHANGE, "change an object", self.client.bytes(method, path, body)).await.map(drop)
+    }
+
     /// Writes a Secret that the masters watch.
     pub(super) async fn write_secret(&self, name: &str, key: &str, value: &str) -> Result<(), Error> {
+        // Even a write that changes nothing needs the user's admission webhooks.
+        let stored = self.get(&format!("/api/v1/namespaces/kube-system/secrets/{name}")).await?;
+        if stored.is_some_and(|stored| stored["data"][key] == STANDARD.encode(value)) {
+            return Ok(());
+        }
         let secret = Payload::Apply(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {key: value}}));
         let path = format!("/api/v1/namespaces/kube-system/secrets/{name}?fieldManager=jeroboam&force=true");
         with_timeout(limit::LOOK, "store a Secret", self.client.bytes(Method::PATCH, &path, &secret)).await.map(drop)

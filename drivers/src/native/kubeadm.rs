@@ -9,6 +9,7 @@ use crate::{
     error::Error,
 };
 
+pub(super) const DEFAULT_REGISTRY: &str = "registry.k8s.io";
 const API_VERSION: &str = "kubeadm.k8s.io/v1beta4";
 /// The flavor is the user's choice, and the successor of an only master finds its etcd data on its volume.
 const IGNORED_CHECKS: [&str; 4] = ["NumCPU", "Mem", "DirAvailable--var-lib-etcd", "FileAvailable--etc-kubernetes-pki-ca.crt"];
@@ -52,6 +53,17 @@ impl Configuration<'_> {
 
     /// For `kubeadm init` and its phases. The configuration that masters share lacks the names in this one's certificate.
     pub(super) fn init(&self, is_shared: bool) -> Result<String, Error> {
+        Ok(documents(&self.init_documents(is_shared)?))
+    }
+
+    /// Makes kubeadm pull an image of etcd that has `etcdutl`.
+    pub(super) fn restore(&self) -> Result<String, Error> {
+        let [init, mut cluster, kubelet] = self.init_documents(true)?;
+        cluster["etcd"] = json!({"local": {"imageTag": super::restorable::TAG}});
+        Ok(documents(&[init, cluster, kubelet]))
+    }
+
+    fn init_documents(&self, is_shared: bool) -> Result<[Value; 3], Error> {
         let mut init = self.node("InitConfiguration")?;
         // kubeadm always creates a token, which no node uses.
         (init["localAPIEndpoint"], init["bootstrapTokens"]) = (self.local_endpoint(), json!([{"ttl": "1m"}]));
@@ -60,7 +72,7 @@ impl Configuration<'_> {
         let mut cluster = json!({
             "apiVersion": API_VERSION, "kind": "ClusterConfiguration", "clusterName": self.cluster, "kubernetesVersion": self.version,
             "controlPlaneEndpoint": format!("{}:{}", self.endpoint, self.config.api_port),
-            "imageRepository": if options.registry.is_empty() { "registry.k8s.io" } else { &options.registry },
+            "imageRepository": if options.registry.is_empty() { DEFAULT_REGISTRY } else { &options.registry },
             "encryptionAlgorithm": "ECDSA-P256", "networking": {"podSubnet": options.pods, "serviceSubnet": options.services},
             "apiServer": {"extraArgs": arguments(&api_server, &[("profiling", "false")])},
             "controllerManager": {
@@ -77,7 +89,7 @@ impl Configuration<'_> {
             "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", "failSwapOn": false,
             "cgroupDriver": if self.systemd_cgroups { "systemd" } else { "cgroupfs" },
         });
-        Ok(documents(&[init, cluster, kubelet]))
+        Ok([init, cluster, kubelet])
     }
 
     fn local_endpoint(&self) -> Value {

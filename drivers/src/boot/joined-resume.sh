@@ -1,0 +1,93 @@
+
+# A new master in a cluster that has data. Every write there may go to an admission webhook that fails closed, and whose pods this master
+# cannot reach yet, or that has no pods until this master is up. So the boot depends on no write but those of Nodes, and routes come first.
+# shellcheck shell=bash disable=SC2154,SC2153 # common.sh and the node's settings define these variables
+
+# The routes of the built-in pod network. No pod gets an address, because the Node's range changes when it registers again.
+sync_routes_only() {
+    # shellcheck disable=SC2317 # sync_pod_routes calls it
+    configure_bridge() { ip address replace "${1%/*}/32" dev "$overlay"; }
+    sync_pod_routes
+}
+
+# kubeadm's phase for this also writes a ClusterRoleBinding.
+mark_master() {
+    kube label node "$(name)" --overwrite node-role.kubernetes.io/control-plane= node.kubernetes.io/exclude-from-external-load-balancers= &&
+        kube taint node "$(name)" --overwrite node-role.kubernetes.io/control-plane=:NoSchedule
+}
+
+# A Node's provider ID cannot change, so a replaced server registers again.
+register_again() {
+    local provider await_pause=0.5
+    systemctl stop jeroboam-routes 2>/dev/null || true
+    [ "$POD_NETWORK" != built-in ] || systemd-run -q --collect -u jeroboam-routes -p Restart=always -p RestartSec=3 bash "$folder/boot" sync_routes_only
+    await 120 "the Node" kube get node "$(name)"
+    provider=$(kube get node "$(name)" -o 'jsonpath={.spec.providerID}')
+    if ! grep -qF "\"$provider\"" "$folder/init.yaml"; then
+        await 300 "the removal of the former Node" kube delete node "$(name)" --ignore-not-found
+        systemctl restart kubelet
+    fi
+    await 300 "the Node" mark_master
+    [ "$POD_NETWORK" = built-in ] || return 0
+    systemctl stop jeroboam-routes
+    [ ! -e "/sys/class/net/$overlay" ] || ip link delete "$overlay"
+}
+
+# Starts the control plane on the data in /var/lib/etcd.
+resume_control_plane() {
+    # Starting an existing cluster empty would hide the loss.
+    [ -d /var/lib/etcd/member ] || fail "the only master has lost its etcd data"
+    run_kubeadm init --config "$folder/init.yaml" --skip-phases upload-config,upload-certs,mark-control-plane,bootstrap-token,addon,show-join-command
+    register_again
+    # With the CA of an older snapshot, kube-proxy keeps a pod network's chart, and so this boot, from starting. The owner restarts the rest.
+    has_own_ca || (await 120 "the publication of the CA" pods_get_both_cas &&
+        kube -n kube-system delete pods -l k8s-app=kube-proxy --field-selector "spec.nodeName=$(name)" --wait=false) || : >"$folder/reason"
+}
+
+has_own_ca() { [[ $(kube -n kube-public get configmap cluster-info -o 'jsonpath={.data.kubeconfig}') == *"$(base64 -w 0 "$pki/ca.crt")"* ]]; }
+
+# has_own_configuration [KUBECTL-OPTION…]: whether the cluster's kubeadm configuration is this master's.
+has_own_configuration() {
+    local stored file
+    stored=$(kube "$@" -n kube-system get configmap kubeadm-config -o 'jsonpath={.data.ClusterConfiguration}') && [ -n "$stored" ] || return 1
+    for file in shared init; do
+        [[ $(kubeadm config migrate --old-config "$folder/$file.yaml") != *"$stored"* ]] || return 0
+    done
+    return 1
+}
+
+# Writes those objects of `kubeadm init` that are outdated.
+update_shared_objects() {
+    set -euo pipefail
+    local options=(--config "$folder/shared.yaml" --kubeconfig "$KUBECONFIG")
+    has_own_ca || publish_cluster_info
+    # A master that joins has uploaded its configuration, and a retry here must not replace that.
+    if [ "$(kube get nodes -l node-role.kubernetes.io/control-plane -o name)" = "node/$(name)" ] && ! has_own_configuration; then
+        # A new kubeadm may bind further roles. The configuration goes last, because it marks the work as done.
+        run_kubeadm init phase bootstrap-token --skip-token-print "${options[@]}"
+        publish_cluster_info
+        run_kubeadm init phase upload-config kubelet "${options[@]}"
+        run_kubeadm init phase upload-config kubeadm "${options[@]}"
+    fi
+    upgrade_kubeadm_addons
+}
+
+# A failure appears in the cluster's health, like that of an add-on.
+try_shared_objects() {
+    local output states=(-n kube-system configmap jeroboam-addons)
+    if output=$(bash "$folder/boot" update_shared_objects 2>&1); then
+        [ -z "$(kube get "${states[@]}" --ignore-not-found -o 'jsonpath={.data.kubeadm}')" ] ||
+            kube patch "${states[@]}" --type merge -p '{"data": {"kubeadm": null}}'
+        return
+    fi
+    echo "$output"
+    kube get "${states[@]}" >/dev/null || kube create "${states[@]}"
+    addon=kubeadm reported='' addon_report "failed: $(grep -ai error <<<"$output" | tail -n 1)"
+    return 1
+}
+
+# A service that ends itself after a success.
+retry_shared_objects() {
+    sleep 60
+    try_shared_objects && systemctl disable -q --now jeroboam-shared-objects
+}
