@@ -41,9 +41,10 @@ impl Shared {
         let id = cluster_view.cluster.id;
         if self.registry.secures(&cluster_view.desired) {
             let rotated = cluster_view.open.iter().any(|operation| operation.kind() == Kind::ClusterRotate && done(operation, ROTATE));
-            cluster_view.desired.authorities =
-                CertificateAuthorities::new(cluster_secrets::query::of(view, id)?, self.settings.keyring.clone(), rotated)
-                    .with_key_store(self.settings.key_store.clone());
+            cluster_view.desired.authorities = CertificateAuthorities::new(cluster_secrets::query::of(view, id)?, self.settings.keyring.clone(), rotated)
+                    .with_key_store(self.settings.key_store.clone())
+                    // An operation may be the remedy for an expired CA. The polls of an idle cluster report the expiry.
+                    .renewing(!cluster_view.open.is_empty());
             cluster_view.desired.ledger = self.ledger.clone();
         }
         Ok(cluster_view)

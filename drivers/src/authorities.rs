@@ -31,19 +31,36 @@ pub struct CertificateAuthorities {
     keyring: Option<Keyring>,
     store: Option<Arc<KeyStore>>,
     rotated: bool,
+    renews: bool,
 }
 
 impl CertificateAuthorities {
     /// Wraps a cluster's secrets and this member's keyring, if they exist. `rotated` means that a rotation has finished at the endpoint,
     /// but is not yet recorded as finished.
     pub fn new(cluster_secrets: Option<ClusterSecrets>, keyring: Option<Keyring>, rotated: bool) -> Self {
-        Self { cluster_secrets: cluster_secrets.map(Arc::new), keyring, store: None, rotated }
+        Self { cluster_secrets: cluster_secrets.map(Arc::new), keyring, store: None, rotated, renews: false }
     }
 
     /// Sets the store that resolves references to CA keys in Barbican.
     #[must_use]
     pub fn with_key_store(self, store: Option<Arc<KeyStore>>) -> Self {
         Self { store, ..self }
+    }
+
+    /// Sets whether [`Self::access`] signs even with an expired CA, for nodes that have a [renewed certificate](Self::valid_at) of it.
+    #[must_use]
+    pub fn renewing(self, renews: bool) -> Self {
+        Self { renews, ..self }
+    }
+
+    /// Returns the cluster CA that signs. If it has expired by `at_ms`, it gets a new certificate for the same name and key, under which
+    /// all that it has signed is valid again. That lets nodes boot and follow a rotation.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub async fn valid_at(&self, at_ms: u64) -> Result<CertificateAuthority, Error> {
+        let authority = self.open(Purpose::Cluster).await?;
+        if authority.has_expired(at_ms) { renew(&authority, at_ms) } else { Ok(authority) }
     }
 
     /// Returns the current CAs only, without those of a pending rotation.
@@ -117,11 +134,18 @@ impl CertificateAuthorities {
     /// As [`Self::open`], or the CA has expired.
     pub async fn access(&self, now_ms: u64, valid: Duration) -> Result<Access, Error> {
         let client = Client { name: NAME.to_owned(), organization: ADMINISTRATORS.to_owned(), now_ms, valid };
-        let issued = self.open(Purpose::Cluster).await?.issue_client(&client);
+        let signer = if self.renews { self.valid_at(now_ms).await } else { self.open(Purpose::Cluster).await };
+        let issued = signer?.issue_client(&client);
         let issued = issued.map_err(|error| Error::Refused(format!("{error}; rotate the cluster's certificates")))?;
         let identity = Identity::Certificate { certificate: issued.certificate_pem, key: issued.key.pem().to_owned() };
         Ok(Access { authority: Some(self.trusted(Purpose::Cluster)), identity })
     }
+}
+
+/// Returns the CA with a certificate that is valid from `now_ms` on.
+pub(crate) fn renew(authority: &CertificateAuthority, now_ms: u64) -> Result<CertificateAuthority, Error> {
+    CertificateAuthority::with_key(authority.name(), authority.key().pem(), now_ms)
+        .map_err(|error| Error::Refused(format!("cannot renew the cluster's CA: {error}")))
 }
 
 fn no_ca() -> Error {

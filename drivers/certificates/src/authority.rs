@@ -63,6 +63,11 @@ impl CertificateAuthority {
         Ok(pem_of(certificate)?.parse_x509().map_err(invalid_certificate)?.validity().not_after.timestamp())
     }
 
+    /// Whether its validity has ended by this Unix time in milliseconds.
+    pub fn has_expired(&self, at_ms: u64) -> bool {
+        at_ms / 1000 >= self.period.until_s
+    }
+
     /// Returns the certificate's common name.
     pub fn name(&self) -> &str {
         &self.name

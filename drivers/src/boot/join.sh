@@ -13,9 +13,10 @@ cat /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt "$folder
 
 # send JSON-FIELDS: prints the response's status, and leaves its body in join.response. The members may be behind the user's proxy.
 send() {
-    local proxy status
+    local proxy status claim=$folder/join.claim
+    [ -z "${JOIN_TOKEN:-}" ] || [ ! -s "$folder/rotation.claim" ] || claim=$folder/rotation.claim
     for proxy in '' "$(<"$folder/join.proxy")"; do
-        status=$(printf '{"token": "%s", "claim": "%s", %s}' "${JOIN_TOKEN:-$(<"$folder/join.token")}" "$(<"$folder/join.claim")" "$1" |
+        status=$(printf '{"token": "%s", "claim": "%s", %s}' "${JOIN_TOKEN:-$(<"$folder/join.token")}" "$(<"$claim")" "$1" |
             curl -sS -m 30 --connect-timeout 10 -x "$proxy" --cacert "$folder/join.crt" -H 'Content-Type: application/json' -d @- \
                 -o "$folder/join.${output:-response}" -w '%{http_code}' "$(<"$folder/join.url")" 2>"$folder/join.error") && echo "$status" && return
     done

@@ -44,6 +44,7 @@ follow_rotation() {
             ;;
         204) refusals=0 ;;
         401) refusals=$((refusals + 1)) ;;
+        000) follow_members ;;
         esac
         # Nodes should switch at about the same time, but a failed rotation may never be retried.
         delay=$((2 + (SECONDS - changed) / 60))
@@ -54,10 +55,20 @@ follow_rotation() {
 # A service: systemd restarts it when the watch ends. After a switch of the masters only the file `rotating` can tell of a rotation.
 await_rotation() {
     local request annotation='jsonpath={.metadata.annotations.jeroboam\.rotation}{"\n"}'
+    local limit=1h
+    follow_members
+    # An open watch would outlast the CA.
+    openssl x509 -checkend 3600 -noout -in "$folder/ca.crt" >/dev/null || limit=1m
     [ -s "$folder/rotating" ] || while read -r request; do
         [ -z "$request" ] || [ "$request" = "$(cat "$folder/rotated" 2>/dev/null)" ] || { replace rotating <<<"$request" && break; }
-    done < <(kubectl --kubeconfig /etc/kubernetes/kubelet.conf get node "$(name)" --watch -o "$annotation")
-    [ -s "$folder/rotating" ] || return 0
+    done < <(timeout "$limit" kubectl --kubeconfig /etc/kubernetes/kubelet.conf get node "$(name)" --watch -o "$annotation")
+    if [ ! -s "$folder/rotating" ]; then
+        ! openssl x509 -checkend 0 -noout -in "$folder/ca.crt" >/dev/null || return 0
+        # Under an expired CA no annotation arrives, so the node asks.
+        [[ $(rotation_request POLL '') == 20[04] ]] || { sleep 30 && return; }
+        replace rotating <<<expired
+    fi
+    follow_members
     follow_rotation
     mv "$folder/rotating" "$folder/rotated"
 }

@@ -40,9 +40,10 @@ relay() {
 
 # A service. The members may be behind the user's proxy.
 keep_tunnel() {
-    local proxy=''
+    local proxy='' failures=0
     while :; do
         read -r < <(relay "$proxy") && continue
+        [ $((++failures % 10)) != 0 ] || follow_members
         if [ -n "$proxy" ]; then proxy=''; else proxy=$(<"$folder/join.proxy"); fi
         sleep 1
     done

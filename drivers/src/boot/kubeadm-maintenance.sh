@@ -46,13 +46,14 @@ pods_get_both_cas() { [ "$(kube -n kube-system get configmap kube-root-ca.crt -o
 
 # Pods read the CA when they start. The annotation is the same on all masters, so the pods restart once.
 restart_system_pods() {
-    local workload digest
-    digest=$(sha256sum <"$folder/ca.crt" | cut -c -16)
-    for workload in $(kube -n kube-system get daemonsets,deployments -o name); do
-        kube -n kube-system patch "$workload" -p "{\"spec\": {\"template\": {\"metadata\": {\"annotations\": {\"jeroboam.ca\": \"$digest\"}}}}}"
+    local namespace namespaces=kube-system workload patch
+    patch="{\"spec\": {\"template\": {\"metadata\": {\"annotations\": {\"jeroboam.ca\": \"$(sha256sum <"$folder/ca.crt" | cut -c -16)\"}}}}}"
+    [ ! -s "$folder/addons" ] || namespaces+=" $(awk '$1 == "addon" {print $3; print $4}' "$folder/addons" | sed '/^-$/d; /^kube-system$/d' | sort -u)"
+    for namespace in $namespaces; do
+        for workload in $(kube -n "$namespace" get daemonsets,deployments -o name); do kube -n "$namespace" patch "$workload" -p "$patch"; done
     done
     # A workload that was broken before must not block the rotation.
-    timeout 180 kubectl -n kube-system rollout status daemonsets,deployments || true
+    timeout 180 xargs -n 1 kubectl rollout status daemonsets,deployments -n <<<"$namespaces" || true
 }
 
 # Joining nodes take the CA from this ConfigMap.

@@ -43,7 +43,7 @@ pub(crate) const KUBERNETES: Scripts = Scripts {
 
 const KUBEADM_NODE: &str = concat!(include_str!("kubeadm.sh"), include_str!("kubeadm-network.sh"));
 
-const JOINED_NODE: &str = concat!(include_str!("joined.sh"), include_str!("joined-rotation.sh"));
+const JOINED_NODE: &str = concat!(include_str!("joined.sh"), include_str!("joined-members.sh"), include_str!("joined-rotation.sh"));
 
 const KUBEADM: Scripts = Scripts {
     master: &[KUBEADM_NODE, include_str!("kubeadm-master.sh"), include_str!("kubeadm-maintenance.sh"), include_str!("addons.sh")],
@@ -89,11 +89,16 @@ pub(crate) const JOINED: Scripts = Scripts {
         include_str!("addons.sh"),
         JOINED_NODE,
         include_str!("joined-master.sh"),
+        include_str!("joined-resume.sh"),
         include_str!("joined-restore.sh"),
         include_str!("joined-tunnel.sh"),
     ],
     minion: &[COMMON, KUBEADM_NODE, JOINED_NODE, include_str!("joined-worker.sh")],
 };
+
+/// The commands that follow the files of each phase of a CA rotation with that driver.
+pub(crate) const ROTATION_TRUST: &str = include_str!("rotation-trust.sh");
+pub(crate) const ROTATION_SWITCH: &str = include_str!("rotation-switch.sh");
 
 /// Returns the lines of a script that write a file of the node. No line of `text` may be `END`.
 pub(crate) fn hold(name: &str, text: &str) -> String {

@@ -6,9 +6,17 @@
 //!
 //! Nodes keep polling until the rotation is recorded as successful. A retry, or a rotation to yet another CA, therefore reaches them even
 //! if the masters no longer accept the owner's certificate. It starts with the first phase again.
+//!
+//! Between the phases, the owner [restarts](super::restarts) the system pods. If the current CA has expired, the first phase brings a new
+//! certificate for its key, with which the cluster works again.
+//!
+//! A former administrator may have a copy of a node's secret. So the first phase makes the node generate another, the first request with
+//! that binds the token, and only its sender gets the second phase. If two parties try, the rotation fails before a new key is sent.
 
+use certificates::CertificateAuthority;
 use futures::{StreamExt as _, stream};
 use http::Method;
+use infrastructure::spec::NodeId;
 use model::{
     cluster_secrets::Purpose,
     command::RowChange,
@@ -18,15 +26,17 @@ use model::{
 use serde_json::json;
 
 use super::{
-    Native,
+    Native, Settings,
     api::Api,
     join::MAX_WRITES,
+    members,
     owner::Owner,
     progress::{Verdict, summary},
-    script,
+    restarts, script,
     state::{self, Boot, Follower, HEAD, Rotation, Slot, State},
 };
 use crate::{
+    authorities, boot,
     desired::DesiredCluster,
     error::Error,
     kubernetes::{Client, client::Payload},
@@ -39,6 +49,8 @@ use crate::{
 const PHASE_MS: u64 = 15 * 60_000;
 /// Nodes that have not made a request are notified this often.
 const NOTIFY_MS: u64 = 30_000;
+/// A CA that expires within this time is renewed. No operation lasts longer.
+const RENEWAL_MS: u64 = 24 * 3_600_000;
 const CONCURRENT_NOTIFICATIONS: usize = 10;
 
 impl Rotation {
@@ -53,24 +65,55 @@ fn fingerprint(certificate: &str) -> String {
     digest(certificate.trim())
 }
 
+impl Follower {
+    fn new(node: NodeId, operation: String) -> Self {
+        Self { node, operation, followed: String::new(), failure: None, writes: 0, claim: None, is_contested: false }
+    }
+
+    fn failure(&self) -> Option<&str> {
+        let contested = "two parties have used its secret, so it has been copied; replace that node, and rotate again";
+        self.is_contested.then_some(contested).or(self.failure.as_deref())
+    }
+}
+
 impl State {
-    /// Starts the rotation of `operation` unless it has begun, opens the nodes' tokens, and enters the second phase when it is due.
-    fn advance_rotation(&mut self, operation: String, ca: String, now_ms: u64) -> Result<(), Error> {
+    /// Starts the rotation from `current` to the CA with the certificate `new`.
+    fn begin_rotation(
+        &mut self,
+        operation: String,
+        current: &CertificateAuthority,
+        new: &str,
+        [now_ms, wall_ms]: [u64; 2],
+    ) -> Result<(), Error> {
+        let renewed = current.has_expired(wall_ms.saturating_add(RENEWAL_MS)).then(|| authorities::renew(current, wall_ms)).transpose()?;
+        let kept_signer =
+            |last: &Rotation| last.ca == fingerprint(current.certificate_pem()) || (last.masters_have_key && !last.is_switching);
+        self.head.rotation = Some(Rotation {
+            operation,
+            ca: fingerprint(new),
+            is_switching: false,
+            phase_ms: now_ms,
+            notified_ms: None,
+            problem: None,
+            renewed: renewed.map(|renewed| renewed.certificate_pem().to_owned()),
+            masters_have_key: self.head.rotation.as_ref().is_none_or(kept_signer),
+        });
+        Ok(())
+    }
+
+    fn open_rotation_tokens(&mut self) -> Result<(), Error> {
         // A worker that has never booted is removed by the next change.
         for slot in self.slots.values().filter(|slot| slot.is_master() || slot.boot == Boot::Up) {
             let unreachable = || Error::Refused(format!("cannot rotate the CA: {} would not follow; replace that node first", slot.name()));
-            let follower = Follower { node: slot.id.clone(), operation: String::new(), followed: String::new(), failure: None, writes: 0 };
+            let follower = Follower::new(slot.id.clone(), String::new());
             self.followers.entry(slot.claim.clone().ok_or_else(unreachable)?).or_insert(follower);
         }
-        let mut rotation = match self.head.rotation.take() {
-            Some(rotation) if rotation.operation == operation => rotation,
-            _ => Rotation { operation, ca, is_switching: false, phase_ms: now_ms, notified_ms: None, problem: None },
-        };
-        if !rotation.is_switching && self.followers.values().all(|follower| follower.followed == rotation.phase()) {
-            (rotation.is_switching, rotation.phase_ms) = (true, now_ms);
-        }
-        self.head.rotation = Some(rotation);
         Ok(())
+    }
+
+    fn trusts_both_cas(&self) -> bool {
+        let phase = self.head.rotation.as_ref().filter(|rotation| !rotation.is_switching).map(Rotation::phase);
+        phase.is_some_and(|phase| self.followers.values().all(|follower| follower.followed == phase && !follower.is_contested))
     }
 
     fn following(&self) -> impl Iterator<Item = (&Slot, &Follower)> {
@@ -87,7 +130,7 @@ impl State {
     pub(super) fn rotation_verdict(&self, now_ms: u64) -> Verdict {
         let Some(rotation) = &self.head.rotation else { return Verdict::Done };
         let own = self.following().filter(|(_, follower)| follower.operation == rotation.operation);
-        let failures = summary(own.filter_map(|(slot, follower)| Some(format!("{}: {}", slot.name(), follower.failure.as_ref()?))), "; ");
+        let failures = summary(own.filter_map(|(slot, follower)| Some(format!("{}: {}", slot.name(), follower.failure()?))), "; ");
         if !failures.is_empty() {
             return Verdict::Failed(failures);
         }
@@ -97,7 +140,8 @@ impl State {
         let problem = rotation.problem.iter().filter(|_| !rotation.is_switching).map(|problem| format!("; {problem}"));
         let waiting_for = format!("waiting for nodes to {action}: {waiting}{}", String::from_iter(problem));
         match (waiting.is_empty(), now_ms.saturating_sub(rotation.phase_ms) >= PHASE_MS) {
-            (true, _) => Verdict::Done,
+            (true, _) if rotation.is_switching => Verdict::Done,
+            (true, _) => Verdict::Working(self.awaited_restarts(&rotation.operation).unwrap_or_else(|| "restarting pods".to_owned())),
             (false, true) => Verdict::Failed(format!("timed out after {} minutes {waiting_for}", PHASE_MS / 60_000)),
             (false, false) => Verdict::Working(waiting_for),
         }
@@ -115,18 +159,33 @@ impl Native {
         if state.head.rotation.as_ref().is_none_or(|rotation| rotation.operation != operation) {
             // A key that cannot be read fails the operation before any node is involved.
             cluster.authorities.coming(Purpose::Cluster).await?;
+            let (current, wall_ms) = (cluster.authorities.in_use().open(Purpose::Cluster).await?, cluster.ledger.store()?.wall_ms());
+            state.begin_rotation(operation.clone(), &current, new, [now_ms, wall_ms])?;
         }
-        state.advance_rotation(operation, fingerprint(new), now_ms)?;
-        state = owner.save(state, None).await?;
+        state.open_rotation_tokens()?;
+        let (mut keys, mut poll_after) = (None, self.settings.cloud.poll);
+        if state.trusts_both_cas() {
+            poll_after = poll_after.max(restarts::POLL);
+            if state.restart_pods(&api, &operation, Some(new), now_ms).await? {
+                keys = Some(script::with_new_front_proxy_key(cluster).await?);
+                state.head.rotation.iter_mut().for_each(|rotation| (rotation.is_switching, rotation.phase_ms) = (true, now_ms));
+            }
+        }
+        state = owner.save(state, keys).await?;
         let silent = state.silent_nodes(now_ms);
         if let Some(progress) = state.head.rotation.as_mut().filter(|_| !silent.is_empty()) {
-            let notified = tokio::time::timeout(limit::CHANGE, notify(&api.client, silent, now_ms)).await;
+            let notified = tokio::time::timeout(limit::CHANGE, async {
+                // The nodes may not know yet where the members are.
+                let published = members::publish(&self.settings, &api).await;
+                notify(&api.client, silent, now_ms).await.and(published)
+            })
+            .await;
             let error = notified.map_or_else(|_| Some("timed out".to_owned()), |result| result.err().map(|error| error.to_string()));
             (progress.notified_ms, progress.problem) = (Some(now_ms), error.map(|error| format!("failed to notify a node: {error}")));
             state = owner.save(state, None).await?;
         }
         match state.rotation_verdict(now_ms) {
-            Verdict::Working(_) => Ok(Progress::Working { poll_after: self.settings.cloud.poll }),
+            Verdict::Working(_) => Ok(Progress::Working { poll_after }),
             Verdict::Failed(reason) => Err(Error::Refused(reason)),
             Verdict::Done => Ok(Progress::Done(())),
         }
@@ -143,6 +202,7 @@ async fn notify(client: &Client, nodes: Vec<String>, now_ms: u64) -> Result<(), 
 
 /// Responds to a node whose token is in `row`. The request's reason is the phase that it has completed, or a phase and its failure.
 pub(super) async fn respond(
+    settings: &Settings,
     epoch: u64,
     desired: &DesiredCluster,
     request: &JoinRequest,
@@ -163,13 +223,22 @@ pub(super) async fn respond(
 
     let (mut next, mut text) = (follower.clone(), None);
     if next.operation != rotation.operation {
-        next = Follower { operation: rotation.operation.clone(), followed: String::new(), failure: None, writes: 0, ..next };
+        next = Follower::new(next.node, rotation.operation.clone());
+    }
+    // A node names the first phase only after it has generated its new secret.
+    if !rotation.is_switching && request.reason.starts_with(&phase) {
+        next.is_contested |= *next.claim.get_or_insert_with(|| request.claim.clone()) != request.claim;
+    }
+    if rotation.is_switching && (next.is_contested || next.claim.as_ref().is_some_and(|claim| *claim != request.claim)) {
+        return Ok(JoinOutcome::Denied.into());
     }
     let is_exhausted = next.writes >= MAX_WRITES;
     match (request.succeeded, request.reason.strip_prefix(&phase)) {
         (None, Some("")) => (next.followed, next.failure) = (phase, None),
         _ if is_exhausted => {}
-        (None, _) => text = render(desired, rotation, slot, store.wall_ms()).await?,
+        // The request that only presents the new secret.
+        (None, Some(_)) => {}
+        (None, _) => text = render(settings, desired, rotation, slot, store.wall_ms()).await?,
         (Some(false), Some(reason)) => next.failure = Some(reason.trim().to_owned()),
         // A report about an earlier phase.
         (Some(_), _) => {}
@@ -182,18 +251,39 @@ pub(super) async fn respond(
 }
 
 /// Returns the lines that replace a node's files, or `None` if a later rotation has staged another CA and not yet begun.
-async fn render(desired: &DesiredCluster, rotation: &Rotation, slot: &Slot, now_ms: u64) -> Result<Option<String>, Error> {
+async fn render(
+    settings: &Settings,
+    desired: &DesiredCluster,
+    rotation: &Rotation,
+    slot: &Slot,
+    now_ms: u64,
+) -> Result<Option<String>, Error> {
     let (current, pending) =
         (desired.authorities.in_use().open(Purpose::Cluster).await?, desired.authorities.coming(Purpose::Cluster).await?);
     let new = pending.as_ref().unwrap_or(&current);
     if fingerprint(new.certificate_pem()) != rotation.ca {
         return Ok(None);
     }
-    let (signer, trusted) = if rotation.is_switching {
-        (new, new.certificate_pem().to_owned())
+    let (phase, mut files) = (rotation.phase(), Vec::new());
+    let commands = if rotation.is_switching {
+        files.extend(script::credentials(new, slot, now_ms)?);
+        files.push(("ca.crt", new.certificate_pem().to_owned()));
+        if slot.is_master() {
+            files.extend(script::keys(desired).await?.remove(script::FRONT_PROXY_KEY).map(|key| (script::FRONT_PROXY_KEY, key)));
+        }
+        boot::ROTATION_SWITCH
     } else {
-        (&current, desired.authorities.trusted(Purpose::Cluster))
+        let certificate = rotation.renewed.as_deref().unwrap_or(current.certificate_pem());
+        let signer = CertificateAuthority::from_pem(certificate, current.key().pem()).map_err(|error| Error::Refused(error.to_string()))?;
+        // Anyone with a copy of the node's secret can fetch this phase.
+        if !(slot.is_master() && rotation.masters_have_key) {
+            files.extend(script::credentials(&signer, slot, now_ms)?);
+        }
+        files.push(("ca.crt", format!("{certificate}\n{}", new.certificate_pem())));
+        // A node from an earlier release has no other way to get these.
+        files.extend(members::files(settings).into_iter().chain([("join", boot::JOIN_CLIENT.to_owned())]));
+        boot::ROTATION_TRUST
     };
-    let files = [vec![("phase", rotation.phase())], script::credentials(signer, slot, now_ms)?, vec![("ca.crt", trusted)]].concat();
-    Ok(Some(files.iter().map(|(name, text)| format!("replace {name} <<'END'\n{}\nEND\n", text.trim_end())).collect()))
+    let replace = |(name, text): (&str, String)| format!("replace {name} <<'END'\n{}\nEND\n", text.trim_end());
+    Ok(Some([("phase", phase)].into_iter().chain(files).map(replace).chain([commands.to_owned()]).collect()))
 }

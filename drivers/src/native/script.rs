@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use certificates::{CertificateAuthority, Client, PrivateKey};
-use model::{cluster_secrets::Purpose, ledger::digest};
+use model::ledger::digest;
 use secrets::Secret;
 
 use super::{
@@ -21,8 +21,9 @@ use crate::{
 
 /// The files of the keys that all masters share. The two CAs are not those whose certificates tenants can request: one of the front
 /// proxy's can impersonate every user.
-const KEYS: [&str; 3] = [ETCD_KEY, "front-proxy.key", "accounts.key"];
+const KEYS: [&str; 3] = [ETCD_KEY, FRONT_PROXY_KEY, "accounts.key"];
 pub(super) const ETCD_KEY: &str = "etcd.key";
+pub(super) const FRONT_PROXY_KEY: &str = "front-proxy.key";
 
 /// Generates the provisioner's secret: a JSON object with the keys of [`KEYS`]. For a private cluster it also has the secret that opens
 /// tunnels, whose digest is returned.
@@ -39,6 +40,13 @@ pub(super) fn generate_keys(is_private: bool) -> Result<(Secret, Option<String>)
 pub(super) async fn keys(desired: &DesiredCluster) -> Result<BTreeMap<String, String>, Error> {
     serde_json::from_slice(desired.ledger.store()?.secret(desired.id).await?.bytes())
         .map_err(|_| Error::Refused("the keys of the cluster's masters cannot be read".to_owned()))
+}
+
+/// Returns the provisioner's secret with a new key for the front proxy's CA.
+pub(super) async fn with_new_front_proxy_key(desired: &DesiredCluster) -> Result<Secret, Error> {
+    let (mut keys, key) = (keys(desired).await?, PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?);
+    keys.insert(FRONT_PROXY_KEY.to_owned(), key.pem().to_owned());
+    Ok(Secret::new(state::encode(&keys)?))
 }
 
 pub(super) async fn render(
@@ -60,13 +68,16 @@ pub(super) async fn render(
         version,
         systemd_cgroups,
     };
-    let authority = desired.authorities.open(Purpose::Cluster).await?;
+    let authority = desired.authorities.valid_at(store.wall_ms()).await?;
     let mut files = vec![hold("ca.crt", authority.certificate_pem()), hold("join.yaml", &kubeadm.join()?)];
     if slot.is_master() {
         files.extend(keys(desired).await?.iter().map(|(name, key)| hold(name, key)));
         files.push(hold("addons", &config.addons.manifest_for(version)));
         files.extend(config.api_server.audit_policy().map(|policy| hold(AUDIT_POLICY, &policy)));
         files.extend([hold("init.yaml", &kubeadm.init(false)?), hold("shared.yaml", &kubeadm.init(true)?)]);
+        if state.restoring().is_some() {
+            files.push(hold("restore.yaml", &kubeadm.restore()?));
+        }
     }
     files.extend(credentials(&authority, slot, store.wall_ms())?.iter().map(|(name, text)| hold(name, text)));
     let trust = if slot.is_master() && config.needs_trust { store.trust(desired.id).await? } else { None };

@@ -2,20 +2,20 @@
 
 use serde_json::json;
 
-use super::{Settings, state::Config};
+use super::{Settings, members, state::Config};
 use crate::boot;
 
 /// Returns a configuration for cloud-init. JSON is YAML, so no value needs further quoting.
 pub(super) fn render(settings: &Settings, config: &Config, token: &str) -> String {
-    let authorities = String::from_utf8_lossy(settings.cloud.node_authorities.as_deref().unwrap_or_default());
+    let [url, authorities] = members::files(settings);
     // Every reader of the server sees user data, so a proxy with a password is not used to reach the members.
     let https_proxy = Some(config.proxies[1].as_str()).filter(|url| !url.contains('@')).unwrap_or_default();
     let files = [
         ("join", boot::JOIN_CLIENT),
-        ("join.url", settings.join_url.as_str()),
+        (url.0, url.1.as_str()),
         ("join.token", token),
         ("join.proxy", https_proxy),
-        ("cloud.crt", &authorities),
+        (authorities.0, &authorities.1),
     ];
     let files = files.map(|(name, content)| json!({"path": format!("/etc/jeroboam/{name}"), "permissions": "0600", "content": content}));
     let mut document = json!({"write_files": files, "runcmd": [["bash", "/etc/jeroboam/join"]]});
