@@ -1,7 +1,7 @@
 
 # A new master in a cluster that has data. Every write there may go to an admission webhook that fails closed, and whose pods this master
 # cannot reach yet, or that has no pods until this master is up. So the boot depends on no write but those of Nodes, and routes come first.
-# shellcheck shell=bash disable=SC2154,SC2153 # common.sh and the node's settings define these variables
+# shellcheck shell=bash disable=SC2154,SC2153,SC2034 # common.sh and the node's settings define and use these variables
 
 # The routes of the built-in pod network. No pod gets an address, because the Node's range changes when it registers again.
 sync_routes_only() {
@@ -47,6 +47,7 @@ resume_control_plane() {
 has_own_ca() { [[ $(kube -n kube-public get configmap cluster-info -o 'jsonpath={.data.kubeconfig}') == *"$(base64 -w 0 "$pki/ca.crt")"* ]]; }
 
 # has_own_configuration [KUBECTL-OPTION…]: whether the cluster's kubeadm configuration is this master's.
+# shellcheck disable=SC2120 # joined-master.sh passes them
 has_own_configuration() {
     local stored file
     stored=$(kube "$@" -n kube-system get configmap kubeadm-config -o 'jsonpath={.data.ClusterConfiguration}') && [ -n "$stored" ] || return 1
