@@ -8,7 +8,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use testkit::{
     Clock, RandomSource,
-    backend::{Backend, Journal, Script},
+    backend::{Backend, BootingCloud, Journal, Script},
     group::{Settings, Token},
     process::{Program, run},
 };
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 pub(crate) const MEMBERS: [usize; 3] = [1, 2, 3];
 const API_PORT: u16 = 19511;
 /// The limit for every command, request and wait.
-const LIMIT: Duration = Duration::from_secs(90);
+pub(crate) const LIMIT: Duration = Duration::from_secs(90);
 
 /// Three members. Dropping the group kills them and deletes their data.
 #[derive(Debug)]
@@ -90,6 +90,17 @@ impl Group {
         Ok(backend)
     }
 
+    /// Starts a further cloud, after [`Self::backend`]. Members that start afterwards have the driver `openstack` on it.
+    pub(crate) async fn cloud(&mut self) -> Result<BootingCloud> {
+        let cloud = BootingCloud::start(host(self.subnet, 100).parse()?).await?;
+        self.drivers.extend(cloud.member_settings("compat", self.directory.path())?);
+        Ok(cloud)
+    }
+
+    pub(crate) fn url(&self, member: usize) -> String {
+        format!("http://{}:{API_PORT}", host(self.subnet, member))
+    }
+
     /// Runs a command of the CLI against a member and returns its output.
     pub async fn command(&self, member: usize, arguments: &[&str]) -> Result<String> {
         Ok(self.members.command(member, arguments).await?)
@@ -111,7 +122,7 @@ impl Group {
     }
 
     fn anonymous(&self, member: usize, method: Method, path: &str) -> RequestBuilder {
-        self.client.request(method, format!("http://{}:{API_PORT}{path}", host(self.subnet, member)))
+        self.client.request(method, self.url(member) + path)
     }
 
     /// The JSON body of a successful GET.
@@ -131,11 +142,16 @@ impl Group {
         }
     }
 
-    /// Packs the data directories and the encryption key. RocksDB's text logs and the control socket are no data.
+    /// Packs the data directories, the cloud and the encryption key. RocksDB's text logs and the control socket are no data.
     pub(crate) async fn archive(&self, to: &Path) -> Result<()> {
         let (to, from) = (to.display().to_string(), self.path(""));
         let options = ["-czf", &to, "-C", &from, "--sort=name", "--owner=0", "--group=0", "--exclude=LOG*", "--exclude=control.sock"];
-        run(Path::new("tar"), &[&options[..], &["secrets.key", "member-1", "member-2", "member-3"]].concat(), LIMIT).await?;
+        run(
+            Path::new("tar"),
+            &[&options[..], &["secrets.key", crate::openstack::CLOUD, "member-1", "member-2", "member-3"]].concat(),
+            LIMIT,
+        )
+        .await?;
         Ok(())
     }
 

@@ -11,6 +11,7 @@ mod interfaces;
 mod json;
 mod observe;
 mod openapi;
+mod openstack;
 mod populate;
 
 use std::{
@@ -34,7 +35,7 @@ const RESPONSES: &str = "responses.json";
 const HEADERS: &str = "headers.txt";
 
 /// The releases that came after the commit of their cluster version.
-const RELEASES: [&str; 1] = ["bbea2ef"];
+const RELEASES: [&str; 2] = ["bbea2ef", "728cfd8"];
 /// The subnet of the first of those releases. Cluster versions use their own number.
 const RELEASE_SUBNET: u32 = 200;
 

@@ -10,7 +10,7 @@ use crate::{
     Interfaces, Kind, Lines,
     group::{Group, MEMBERS, json},
     json::fields,
-    openapi,
+    openapi, openstack,
     populate::keyed_create,
 };
 
@@ -55,12 +55,16 @@ pub(crate) async fn observe(group: &mut Group) -> Result<Observed> {
     group.kill_all().await?;
 
     let _backend = group.backend().await?;
+    let mut cloud = openstack::load(group).await?;
     // The limit spares administrators, so it only serves to produce the metric of limited requests.
     let settings = [("api.project_rate", "1"), ("api.project_burst", "1")];
     for member in MEMBERS {
         group.start(member, &settings)?;
     }
     finish_open_operations(group).await?;
+    if let Some(cloud) = &mut cloud {
+        openstack::finish(group, cloud).await?;
+    }
     let interfaces = Interfaces::from([
         (Kind::Routes, openapi::routes(&document)),
         (Kind::Fields, openapi::fields(&document)),

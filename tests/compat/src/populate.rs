@@ -11,7 +11,10 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use testkit::backend::Script;
 
-use crate::group::{Group, json};
+use crate::{
+    group::{Group, json},
+    openstack,
+};
 
 /// Clusters that are complete in the fixture: name, driver and COE.
 const CLUSTERS: [(&str, &str, &str); 5] = [
@@ -24,6 +27,7 @@ const CLUSTERS: [(&str, &str, &str); 5] = [
 
 pub(crate) async fn populate(group: &mut Group) -> Result<()> {
     let backend = group.backend().await?;
+    let mut cloud = group.cloud().await?;
     group.command(1, &["pki", "key", &group.path("secrets.key")]).await?;
     group.start(1, &[("cluster.bootstrap", "true")])?;
     group.wait_for(1, "/v1/jeroboam/members", |body| body["members"][0]["incarnation"] == 1).await?;
@@ -42,6 +46,7 @@ pub(crate) async fn populate(group: &mut Group) -> Result<()> {
     join(group, 3, &[]).await?;
     group.command(2, &["member", "add"]).await?;
 
+    openstack::begin(group, &mut cloud).await?;
     backend.play(Script { hang: (100, Duration::from_secs(600)), ..Script::default() });
     for (name, template) in [("open-docker", "docker"), ("open-stack", "stack")] {
         post(group, "/v1/clusters", json!({"name": name, "cluster_template_id": template})).await?;
@@ -51,7 +56,8 @@ pub(crate) async fn populate(group: &mut Group) -> Result<()> {
     group.wait_for(1, "/v1/clusters/open-docker/operations", begun).await?;
     group.member(3)?.ask_to_stop()?;
     group.member(3)?.wait(Duration::from_secs(60)).await?;
-    group.kill_all().await
+    group.kill_all().await?;
+    Ok(cloud.save(group.path(openstack::CLOUD).as_ref())?)
 }
 
 async fn join(group: &mut Group, member: usize, settings: &[(&str, &str)]) -> Result<()> {
@@ -60,7 +66,7 @@ async fn join(group: &mut Group, member: usize, settings: &[(&str, &str)]) -> Re
     group.wait_for(member, "/v1/jeroboam/status", |status| status["voters"].as_array().map(Vec::len) == Some(member)).await.map(drop)
 }
 
-async fn post(group: &Group, path: &str, body: Value) -> Result<Value> {
+pub(crate) async fn post(group: &Group, path: &str, body: Value) -> Result<Value> {
     json(group.request(1, Method::POST, path).json(&body)).await
 }
 

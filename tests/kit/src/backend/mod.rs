@@ -20,6 +20,7 @@
 //! Not implemented: images (every image exists), events other than those of containers, and exec. No type is shared with the product or its
 //! client library: paths and payloads are written from Docker's API description.
 
+mod booting;
 pub mod caller;
 pub mod cloud;
 pub mod events;
@@ -40,6 +41,7 @@ mod tls;
 mod virtual_hosts;
 pub mod world;
 
+pub use booting::BootingCloud;
 pub use caller::Caller;
 pub use events::Event;
 pub use journal::{Call, Journal, Outcome};
