@@ -87,7 +87,7 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     steps.run("the web console in Chromium", || integrations::console(&["pages", "dev", "keystone"]))?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
     installations(steps)?;
-    for commit in ["a3c8d5e", "bbea2ef"] {
+    for commit in ["a3c8d5e", "bbea2ef", "728cfd8"] {
         let upgrade = || chaos(&release()?, variables, &["upgrade", "--previous", &cargo::previous(commit)?]);
         steps.run(&format!("upgrade from {commit}, rollback, upgrade"), upgrade)?;
     }

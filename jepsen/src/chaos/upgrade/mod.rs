@@ -2,7 +2,9 @@
 //!
 //! Clients create templates and bays during every step. The load pauses between steps, so that the digests of members with different programs can
 //! be compared at one log index. Snapshots cross the version boundary in both directions, and a join token of the previous release stays unused
-//! until the end.
+//! until the end. Each program finishes operations of the driver `openstack` that the other has begun.
+
+mod openstack;
 
 use std::{
     path::{Path, PathBuf},
@@ -12,6 +14,7 @@ use std::{
 
 use tokio::time::sleep;
 
+use self::openstack::Clusters;
 use super::{Harness, Options, outside};
 use crate::{
     Error, Wait,
@@ -37,6 +40,8 @@ struct Run {
     previous: PathBuf,
     current: PathBuf,
     bays: Bays,
+    /// Absent if the previous release lacks the driver.
+    clusters: Option<Clusters>,
     steps: u64,
     table: Table,
     summary: Summary,
@@ -46,13 +51,16 @@ struct Run {
 pub async fn run(options: &Options, previous: &Path) -> Result<Summary, Error> {
     let old = Options { binary: previous.to_owned(), ..options.clone() };
     // A short log, so that a new member needs a snapshot.
-    let tuning = [("api.default_quota", "1000000"), ("raft.keep_entries", "100"), ("raft.purge_interval", "1s")];
+    let mut tuning = vec![("api.default_quota", "1000000"), ("raft.keep_entries", "100"), ("raft.purge_interval", "1s")];
+    let clusters = Clusters::start(previous, &options.directory).await?;
+    tuning.extend(clusters.iter().flat_map(|clusters| &clusters.settings).map(|(key, value)| (key.as_str(), value.as_str())));
     let script = Script { change: (Duration::from_millis(50), Duration::from_millis(450)), ..Script::default() };
     let (mut harness, backend) = Harness::with_backend(&old, "upgrade", 3, &tuning, (script, Journal::of_changes())).await?;
     let template = harness.create_template("bays").await?;
     let mut run = Run {
         bays: Bays::new(harness.api_client.clone(), &template),
         harness,
+        clusters,
         previous: previous.to_owned(),
         current: options.binary.clone(),
         steps: 0,
@@ -68,18 +76,21 @@ impl Run {
         let (previous, current) = (self.previous.clone(), self.current.clone());
         let token = self.harness.cluster.invite().await?;
         let held = self.step("previous release", async |_| Ok(())).await?;
+        self.hand_over_clusters(true).await?;
 
         for name in ["n1", "n2", "n3"] {
             self.held_step(&format!("upgrade {name}"), held, async |cluster| switch(cluster, name, &current).await).await?;
             if name != "n3" {
-                self.expect_refused_finalize().await;
+                self.expect_refused_finalize(held).await?;
             }
         }
+        self.hand_over_clusters(true).await?;
         self.held_step("roll back n3 by replacing it", held, async |cluster| replace(cluster, "n3", &previous).await).await?;
-        self.expect_refused_finalize().await;
+        self.expect_refused_finalize(held).await?;
         for name in ["n1", "n2"] {
             self.held_step(&format!("roll back {name}"), held, async |cluster| switch(cluster, name, &previous).await).await?;
         }
+        self.hand_over_clusters(true).await?;
 
         let remaining: Vec<String> = self.harness.cluster.names().into_iter().filter(|name| name != "n2").collect();
         self.held_step("upgrade n2 by replacing it", held, async |cluster| replace(cluster, "n2", &current).await).await?;
@@ -87,11 +98,15 @@ impl Run {
             self.held_step(&format!("upgrade {name}"), held, async |cluster| switch(cluster, name, &current).await).await?;
         }
         let raised = self.step("finalize", async |cluster| cluster.tell("n1", &["upgrade", "finalize"]).await.map(drop)).await?;
-        if raised <= held {
+        self.hand_over_clusters(false).await?;
+        if raised != self.supported_version().await? {
             self.summary.finding(format!("finalizing left the cluster version at {raised}"));
         }
 
-        self.step("refuse a late rollback of n1", async |cluster| late_rollback(cluster, "n1", (&previous, &current)).await).await?;
+        // A release with the same cluster version can always be rolled back to.
+        if raised > held {
+            self.step("refuse a late rollback of n1", async |cluster| late_rollback(cluster, "n1", (&previous, &current)).await).await?;
+        }
         self.step("join with the old token", async |cluster| cluster.admit(token, Joins::AsVoter).await.map(drop)).await.map(drop)
     }
 
@@ -129,20 +144,38 @@ impl Run {
         Ok(())
     }
 
-    /// Member n1 must run the current program.
-    async fn expect_refused_finalize(&mut self) {
+    /// Finishes the open operations of the driver `openstack`, and may begin others for the next program.
+    async fn hand_over_clusters(&mut self, begins: bool) -> Result<(), Error> {
+        let Some(clusters) = &mut self.clusters else { return Ok(()) };
+        clusters.finish(&mut self.harness, &mut self.summary).await?;
+        if begins { clusters.begin(&mut self.harness).await } else { Ok(()) }
+    }
+
+    /// Returns the newest cluster version of the current program, which member n1 must run.
+    async fn supported_version(&mut self) -> Result<u64, Error> {
         self.harness.cluster.use_binary(&self.current);
+        let status = self.harness.cluster.tell("n1", &["upgrade", "status", "--json"]).await?;
+        let version = serde_json::from_str::<serde_json::Value>(&status).ok().and_then(|status| status["supported_version"].as_u64());
+        version.ok_or_else(|| Error::Setup(format!("the upgrade status has no supported version: {status}")))
+    }
+
+    async fn expect_refused_finalize(&mut self, held: u64) -> Result<(), Error> {
+        if self.supported_version().await? == held {
+            return Ok(());
+        }
         match self.harness.cluster.tell("n1", &["upgrade", "finalize"]).await {
             Err(error) if error.to_string().contains("upgrade or remove these members first") => {}
             other => self.summary.finding(format!("finalizing with a member of the previous release resulted in {other:?}")),
         }
+        Ok(())
     }
 
     async fn judge(self, backend: &Backend) -> Result<Summary, Error> {
-        let Self { harness, bays, table, mut summary, .. } = self;
+        let Self { harness, bays, clusters, table, mut summary, .. } = self;
         summary.table(table);
         let compare = async || {
-            let listed = outside::must_list(harness.api_client.roster()).await?;
+            let mut listed = outside::must_list(harness.api_client.roster()).await?;
+            listed.all.retain(|bay| clusters.as_ref().is_none_or(|clusters| !clusters.uuids.contains(&bay.uuid)));
             Ok([bays.wrong(&listed.all), outside::left_of(&listed, backend)].concat())
         };
         let wrong = Wait::every_ms(1000, LIMIT).last(compare, Vec::is_empty).await?;
