@@ -165,7 +165,8 @@ class Cluster:
         rows = Tenant("admin").magnum("GET", "/jeroboam/ownership")["ownership"]
         owner = next((row["member"] for row in rows if row["cluster"] == uuid), None)
         if owner:
-            os.kill(int((MEMBERS / f"member-{owner}.pid").read_text()), signal.SIGKILL)
+            # Restored members count from 1001.
+            os.kill(int((MEMBERS / f"member-{owner % 1000}.pid").read_text()), signal.SIGKILL)
             log(f"{self.name}: killed its owner, member {owner}")
             time.sleep(8)
             machines("members")
@@ -205,11 +206,11 @@ class Cluster:
 
 
 class PrivateCluster(Cluster):
-    """Only its own servers have a route to it, so kubectl runs on the master."""
+    """Only its own servers have a route to it, so kubectl runs on a master."""
 
     def kubectl(self, *arguments: str, stdin: str | None = None) -> str:
         options = ["--kubeconfig", "/etc/kubernetes/admin.conf", "--request-timeout", "30s"]
-        (master,) = self.tenant.api.compute.servers(name=f"jeroboam-{self.show()['uuid']}-master-")
+        master, *_ = self.tenant.api.compute.servers(name=f"jeroboam-{self.show()['uuid']}-master-")
         return machines("exec", master.id, "kubectl", *options, *arguments, stdin=stdin)
 
 

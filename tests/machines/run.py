@@ -21,6 +21,7 @@ import autoscaler
 import maintenance
 import registry
 import released
+import sequences
 from cloud import HEAT, KILLS, OUTSIDE, ROOT, WORK, Cluster, Tenant, configure_members, etcd_members, eventually, log, machines, run
 from services import start_s3
 from workloads import Availability, deploy_web, fetch, pod, start
@@ -33,7 +34,7 @@ STEPS: dict[str, Callable[[], None]] = {}
 # The steps about stacks, the autoscaler's provider for them, other COEs or images without kubeadm.
 HEAT_ONLY = {"stack_check", "autoscale", "swarm", "host_programs", "released_stack"}
 REAL_ADD_ONS = {function.__name__ for function in addons.STEPS}
-OPENSTACK_ONLY = {"drift", "interrupted_rotation", *REAL_ADD_ONS, *(function.__name__ for function in maintenance.STEPS)}
+OPENSTACK_ONLY = {"drift", "interrupted_rotation", *REAL_ADD_ONS, *(function.__name__ for function in maintenance.STEPS + sequences.STEPS)}
 
 
 def step(function: Callable[[], None]) -> Callable[[], None]:
@@ -445,7 +446,7 @@ def released_stack() -> None:
     released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
 
 
-for further in [*accidents.STEPS, *maintenance.STEPS, *addons.STEPS]:
+for further in [*accidents.STEPS, *maintenance.STEPS, *addons.STEPS, *sequences.STEPS]:
     step(further)
 
 

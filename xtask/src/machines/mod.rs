@@ -117,7 +117,7 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
 
 /// Everything that needs the network, which the namespaces do not have.
 fn install() -> Result<()> {
-    install::debian(&["mmdebstrap", "runc", "iproute2", "iptables", "haproxy", "openssl", "procps", "systemd"])?;
+    install::debian(&["mmdebstrap", "runc", "iproute2", "iptables", "haproxy", "openssl", "procps", "systemd", "faketime"])?;
     openstack::install()?;
     install::python("machines/client", CLIENT)?;
     // The S3 server and the OIDC provider of `tests/machines/services.py`.

@@ -116,7 +116,8 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     // A campaign leaves images and templates under names that the next one would use.
     drop(cloud);
     let _cloud = test_cloud_up()?;
-    on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/run.py"])?;
+    let released = format!("JEROBOAM_RELEASED={}", cargo::previous("728cfd8")?);
+    on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", &released, "python", "tests/machines/run.py"])?;
     steps.summarize("openstack")
 }
 
