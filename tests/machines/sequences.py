@@ -22,9 +22,9 @@ MASTER = "master-000000"
 
 
 def template(cluster: Cluster, image: str) -> str:
-    private = ["--master-lb-enabled", "--floating-ip-disabled", "--labels", "master_lb_floating_ip_enabled=false"]
-    own = private if cluster is triple else ["--labels", "etcd_volume_size=1"]
-    return demo.template(f"{cluster.name}-{image}", image, *own, "--labels", f"{lived_in.LABELS},node_drain_timeout=120")
+    options = ["--master-lb-enabled", "--floating-ip-disabled"] if cluster is triple else []
+    label = "master_lb_floating_ip_enabled=false" if cluster is triple else "etcd_volume_size=1"
+    return demo.template(f"{cluster.name}-{image}", image, *options, "--labels", f"{label},{lived_in.LABELS},node_drain_timeout=120")
 
 
 def create(cluster: Cluster, masters: int) -> None:

@@ -69,7 +69,7 @@ rewrite_etcd_voters() {
     local request=(curl -sSf -m 20 --noproxy '*' --cacert "$pki/etcd/ca.crt" --cert "$pki/apiserver-etcd-client.crt"
         --key "$pki/apiserver-etcd-client.key")
     [[ $("${request[@]}" "https://$1:2379/version") =~ $affected ]] || return 0
-    members=$("${request[@]}" "https://$1:2379/v3/cluster/member/list" -d '{}')
+    members=$("${request[@]}" "https://$1:2379/v3/cluster/member/list" -d '{}' | tr -d ' ')
     while [[ $members =~ $voter ]]; do
         members=${BASH_REMATCH[3]}
         await 60 "etcd's quorum" "${request[@]}" "https://$1:2379/v3/cluster/member/update" -d "{\"ID\": \"${BASH_REMATCH[1]}\", ${BASH_REMATCH[2]}}"
@@ -90,6 +90,7 @@ join_masters() {
     write_kubeconfig "$folder/discovery.conf" "$peer:$API_PORT" "$(credentials)"
     has_own_configuration --server "https://$peer:$API_PORT" ||
         run_kubeadm init phase upload-config kubeadm --config "$folder/shared.yaml" --kubeconfig "$folder/discovery.conf"
+    start_watching_roles
     run_kubeadm join --config "$folder/join.yaml"
 }
 

@@ -37,6 +37,7 @@ register_again() {
 resume_control_plane() {
     # Starting an existing cluster empty would hide the loss.
     [ -d /var/lib/etcd/member ] || fail "the only master has lost its etcd data"
+    start_watching_roles
     run_kubeadm init --config "$folder/init.yaml" --skip-phases upload-config,upload-certs,mark-control-plane,bootstrap-token,addon,show-join-command
     register_again
     # With the CA of an older snapshot, kube-proxy keeps a pod network's chart, and so this boot, from starting. The owner restarts the rest.

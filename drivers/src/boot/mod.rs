@@ -90,6 +90,7 @@ pub(crate) const JOINED: Scripts = Scripts {
         JOINED_NODE,
         include_str!("joined-master.sh"),
         include_str!("joined-resume.sh"),
+        include_str!("joined-roles.sh"),
         include_str!("joined-restore.sh"),
         include_str!("joined-tunnel.sh"),
     ],
