@@ -88,8 +88,12 @@ join_masters() {
     kube --server "https://$peer:$API_PORT" delete node "$(name)" --ignore-not-found
     # kubeadm starts the version in the cluster's configuration, which an upgrade changes here.
     write_kubeconfig "$folder/discovery.conf" "$peer:$API_PORT" "$(credentials)"
-    has_own_configuration --server "https://$peer:$API_PORT" ||
-        run_kubeadm init phase upload-config kubeadm --config "$folder/shared.yaml" --kubeconfig "$folder/discovery.conf"
+    if ! has_own_configuration --server "https://$peer:$API_PORT"; then
+        # A webhook may refuse only the unchanged roles that kubeadm writes after the configuration.
+        (run_kubeadm init phase upload-config kubeadm --config "$folder/shared.yaml" --kubeconfig "$folder/discovery.conf") ||
+            has_own_configuration --server "https://$peer:$API_PORT"
+        : >"$folder/reason"
+    fi
     start_watching_roles
     run_kubeadm join --config "$folder/join.yaml"
 }
