@@ -58,10 +58,16 @@ has_own_configuration() {
     return 1
 }
 
+# The controller manager tries this only once, when the Node has just become ready and may still lack the route to a webhook.
+untaint_ready_node() {
+    [[ $(kube get node "$(name)" -o 'jsonpath={.spec.taints}') != *not-ready* ]] || kube taint node "$(name)" node.kubernetes.io/not-ready-
+}
+
 # Writes those objects of `kubeadm init` that are outdated.
 update_shared_objects() {
     set -euo pipefail
     local options=(--config "$folder/shared.yaml" --kubeconfig "$KUBECONFIG")
+    await 30 "the Node" untaint_ready_node
     has_own_ca || publish_cluster_info
     # A master that joins has uploaded its configuration, and a retry here must not replace that.
     if [ "$(kube get nodes -l node-role.kubernetes.io/control-plane -o name)" = "node/$(name)" ] && ! has_own_configuration; then
