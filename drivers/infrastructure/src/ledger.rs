@@ -8,9 +8,9 @@
 //! ```
 //!
 //! [`Ledger::apply`] is deterministic, and rejects every other transition. It never drops an entry of a created resource that was not
-//! condemned first.
+//! condemned first. A ready resource can also be condemned with a *hold*, which frees its role for a successor and deletes nothing yet.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -61,9 +61,25 @@ pub struct Entry {
     pub recorded_ms: u64,
     /// The time of the last change of state.
     pub changed_ms: u64,
+    /// Whether a condemned resource stays in service, and can get its role back. It is no state, so that earlier releases can read it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_held: bool,
+    /// The error that has left the outcome of its create request open.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<String>,
 }
 
 impl Entry {
+    pub(crate) fn new(serial: u64, role: Role, state: State, now_ms: u64) -> Self {
+        let (intended_ms, recorded_ms, changed_ms) = (now_ms, now_ms, now_ms);
+        Self { serial, role, state, id: None, uses: Vec::new(), intended_ms, recorded_ms, changed_ms, is_held: false, doubt: None }
+    }
+
+    /// Whether its resource is to be deleted.
+    pub fn is_leaving(&self) -> bool {
+        self.state == State::Condemned && !self.is_held
+    }
+
     /// The text by which the resource is found while its ID is unknown. It has the time, because a restored backup repeats serials.
     pub fn mark(&self, cluster: &str) -> String {
         format!("jeroboam.cluster={cluster} resource={}.{}", self.serial, self.intended_ms)
@@ -107,6 +123,16 @@ pub enum Change {
     Condemn(u64),
     /// Drops an entry whose resource is gone, was never created, or is borrowed.
     Forget(u64),
+    /// Drops a condemned entry whose resource a user has claimed, for this reason.
+    Keep(u64, String),
+    /// Condemns a ready resource, and [holds](Entry::is_held) it.
+    Hold(u64),
+    /// Permits the deletion of a held resource.
+    Release(u64),
+    /// Gives a held resource its vacant role back.
+    Reinstate(u64),
+    /// Sets an intent's [doubt](Entry::doubt).
+    Doubt(u64, String),
     /// Records a failed attempt.
     Fail {
         /// The role.
@@ -188,6 +214,30 @@ impl Ledger {
         roles.filter_map(|role| self.live(&role)).map(give_up).collect()
     }
 
+    /// The changes that hold a node's resources while the next passes build another set.
+    pub fn hold(&self, node: &NodeId) -> Vec<Change> {
+        let hold = |change| match change {
+            Change::Condemn(serial) if self.entry(serial).is_some_and(|entry| entry.state == State::Ready) => Change::Hold(serial),
+            change => change,
+        };
+        self.retire(node, false).into_iter().map(hold).collect()
+    }
+
+    /// The serials of the resources that an existing resource is built on.
+    pub(crate) fn in_use(&self) -> BTreeSet<u64> {
+        self.entries().filter(|entry| entry.id.is_some()).flat_map(|entry| entry.uses.iter().copied()).collect()
+    }
+
+    /// The held entries of a node.
+    pub fn held<'a>(&'a self, node: &'a NodeId) -> impl Iterator<Item = &'a Entry> {
+        self.entries().filter(move |entry| entry.is_held && entry.role.node() == Some(node))
+    }
+
+    /// The entry whose resource does a role's job: a held one, or else the live one.
+    pub(crate) fn in_service(&self, role: &Role) -> Option<&Entry> {
+        self.entries().find(|entry| entry.is_held && entry.role == *role).or_else(|| self.live(role))
+    }
+
     /// Applies all changes, or none.
     pub fn apply(&mut self, now_ms: u64, changes: &[Change]) -> Result<(), InvalidChange> {
         let mut changed = self.clone();
@@ -211,7 +261,17 @@ impl Ledger {
             }
             Change::Abandon(serial) => self.advance(now_ms, *serial, &[(Intended, Abandoned)]).map(drop),
             Change::Condemn(serial) => self.advance(now_ms, *serial, &[(Created, Condemned), (Ready, Condemned)]).map(drop),
-            Change::Forget(serial) => {
+            Change::Hold(serial) => self.advance(now_ms, *serial, &[(Ready, Condemned)]).map(|entry| entry.is_held = true),
+            Change::Release(serial) => self.advance(now_ms, *serial, &[(Condemned, Condemned)]).map(|entry| entry.is_held = false),
+            Change::Reinstate(serial) => {
+                self.entries.get_mut(serial).filter(|entry| entry.is_held && !self.live.contains_key(&entry.role)).map(|entry| {
+                    (entry.state, entry.is_held, entry.changed_ms) = (Ready, false, now_ms);
+                    self.live.insert(entry.role.clone(), *serial);
+                    self.failures.remove(&entry.role);
+                })
+            }
+            Change::Doubt(serial, error) => self.entries.get_mut(serial).map(|entry| entry.doubt = Some(error.clone())),
+            Change::Forget(serial) | Change::Keep(serial, _) => {
                 let allowed = [Intended, Borrowed, Abandoned, Condemned].map(|state| (state, Condemned));
                 self.advance(now_ms, *serial, &allowed).map(drop).map(|()| drop(self.entries.remove(serial)))
             }
@@ -237,8 +297,7 @@ impl Ledger {
         let (serial, role) = (self.next_serial, role.clone());
         self.next_serial += 1;
         self.live.insert(role.clone(), serial);
-        let entry = Entry { serial, role, state, id: None, uses: Vec::new(), intended_ms: now_ms, recorded_ms: now_ms, changed_ms: now_ms };
-        Some(self.entries.entry(serial).or_insert(entry))
+        Some(self.entries.entry(serial).or_insert(Entry::new(serial, role, state, now_ms)))
     }
 
     /// Makes the transition that starts at the entry's state.
@@ -279,6 +338,8 @@ mod tests {
             (vec![intend(0), record(), Confirm(0)], Forget(0)),
             (vec![intend(0), record(), Condemn(0)], Confirm(0)),
             (vec![intend(0), Forget(0)], intend(0)),
+            (vec![intend(0), record(), Confirm(0), Hold(0), Release(0)], Reinstate(0)),
+            (vec![intend(0), record(), Confirm(0), Hold(0), intend(1)], Reinstate(0)),
             (vec![Borrow(Role::Network, "id".to_owned())], Condemn(0)),
         ] {
             let mut ledger = after(&before);

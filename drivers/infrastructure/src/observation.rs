@@ -54,7 +54,25 @@ pub(crate) enum Parts {
     /// The subnets on which a router has an interface.
     Subnets(BTreeSet<String>),
     /// Of a load balancer that is ready.
-    Pool { id: String, members: BTreeSet<(String, u16)> },
+    Pool { id: String, members: BTreeMap<(String, u16), Member> },
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Member {
+    pub subnet: Option<String>,
+    pub health: Health,
+    /// Whether its address is known to be that of a port in the ledger, or of no port in the subnet.
+    pub is_ours: bool,
+}
+
+/// A user's interest in a resource that is to be deleted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Claim {
+    #[default]
+    Unchecked,
+    None,
+    /// Holds the evidence.
+    Claimed(String),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,6 +87,18 @@ pub(crate) struct Resource {
     /// The port of a floating IP or load balancer. That of a port is itself.
     pub port: Option<String>,
     pub parts: Parts,
+    pub name: String,
+    /// The server of a port or volume, or the members of a server group.
+    pub servers: Vec<String>,
+    /// Nova's digest of a server's host, and the name of its flavor.
+    pub host: Option<String>,
+    pub flavor: Option<String>,
+    /// The image of a server or a boot volume.
+    pub image: Option<String>,
+    pub is_locked: bool,
+    pub lacks_port_security: bool,
+    pub has_routes: bool,
+    pub claim: Claim,
 }
 
 /// The result of a successful search, and of the requests for recorded IDs that it did not return.
@@ -91,13 +121,23 @@ pub(crate) enum Quota {
     VolumeGb,
 }
 
+/// The project's quota, without the limits that are unlimited or cannot be read.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Quotas {
+    /// Negative if a limit was lowered below the usage.
+    pub unused: BTreeMap<Quota, i64>,
+    /// Nova's limits of 0, which with unified limits means that there is none.
+    pub ambiguous: BTreeSet<Quota>,
+    /// Why Nova's limits could not be read this time.
+    pub error: Option<String>,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Observation {
     pub listings: BTreeMap<Kind, Listing>,
     /// The errors of the kinds that have no listing.
-    pub errors: BTreeSet<String>,
-    /// The unused part of each limit that could be read.
-    pub available: BTreeMap<Quota, u64>,
+    pub errors: BTreeMap<Kind, String>,
+    pub quotas: Quotas,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -117,6 +157,12 @@ impl Observation {
 
     pub(crate) fn error(&self, entry: &Entry) -> Option<&String> {
         self.listings.get(&entry.role.kind())?.errors.get(entry.id.as_ref()?)
+    }
+
+    /// Explains [`Presence::Unknown`].
+    pub(crate) fn unreadable(&self, entry: &Entry) -> String {
+        let error = self.error(entry).or_else(|| self.errors.get(&entry.role.kind()));
+        format!("the {} cannot be read{}", entry.role, error.map(|error| format!(": {error}")).unwrap_or_default())
     }
 
     pub(crate) fn presence(&self, entry: &Entry, now_ms: u64) -> Presence<'_> {

@@ -7,8 +7,11 @@ use openstack::{Error, Session};
 use tokio::time::Instant;
 
 use crate::{
+    adoption::{Strays, Survey},
     cache::Cache,
     client::{CONCURRENT, Client},
+    gate::{self, Clearance, Objection, Retirement},
+    inspection::Inspection,
     ledger::{Change, Entry, InvalidChange, Ledger},
     observation::Observation,
     plan::{Action, Plan, plan, plan_repairs},
@@ -20,6 +23,8 @@ use crate::{
 /// No call starts later than this after the pass has begun to commit its plan. With the session's own limits, that bounds a pass and the
 /// lateness of a former owner's calls.
 const SEND_WINDOW: Duration = Duration::from_secs(30);
+/// Octavia's status for an option that its provider lacks.
+const NOT_IMPLEMENTED: u16 = 501;
 
 /// The member that owns a cluster, and stores its ledger.
 pub trait Owner: Sync {
@@ -110,29 +115,55 @@ impl<'a> Reconciler<'a> {
         now_ms: u64,
     ) -> Result<(Observation, Plan), InvalidChange> {
         let is_unchecked = |role: &Role| ledger.live(role).is_none() && !known.has_admitted(role);
-        let with_quota = spec.is_some_and(|spec| spec.roles().iter().any(is_unchecked));
+        let with_quota = spec.is_some_and(|spec| spec.roles().difference(&spec.paused).any(is_unchecked));
         let mut first = self.client.observe(ledger, known.listings().clone(), with_quota).await;
         let planned = plan(self.client.cluster, spec, ledger, &first, now_ms)?;
         if !planned.report.is_settled() || known.listings().is_empty() {
             return Ok((first, planned));
         }
         first.listings.retain(|kind, _| !known.listings().contains_key(kind));
-        let second = Observation { available: first.available, ..self.client.observe(ledger, first.listings, false).await };
+        let second = Observation { quotas: first.quotas, ..self.client.observe(ledger, first.listings, false).await };
         let planned = plan(self.client.cluster, spec, ledger, &second, now_ms)?;
         Ok((second, planned))
     }
 
-    /// Repairs rules, pool members, the router's interface and the targets of floating IPs, and nothing that has an entry. Returns the
-    /// roles that it has repaired, and the problems.
-    pub async fn repair(&self, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Vec<Result<Role, Problem>> {
-        let (actions, problems) = plan_repairs(spec, ledger, &self.client.observe(ledger, BTreeMap::new(), false).await, now_ms);
+    /// Repairs rules, pool members, the router's interface and the targets of floating IPs, and nothing that has an entry.
+    pub async fn repair(&self, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Inspection {
+        let observation = self.client.observe(ledger, BTreeMap::new(), false).await;
+        let (actions, problems) = plan_repairs(spec, ledger, &observation, now_ms);
         let mut results: Vec<_> = problems.into_iter().map(Err).collect();
         for (serial, action) in actions {
             let Some(Entry { role, id: Some(id), .. }) = ledger.entry(serial) else { continue };
             let result = self.client.change(role.kind(), id, &action).await;
             results.push(result.map(|()| role.clone()).map_err(|error| Problem::of(role, error.to_string())));
         }
-        results
+        Inspection { repairs: results, ..Inspection::of(spec, ledger, &observation, now_ms) }
+    }
+
+    /// Reads the cloud anew, and asks the gate whether masters may be given up.
+    ///
+    /// # Errors
+    /// Fails with the reason why they must stay.
+    pub async fn review(&self, retirement: Retirement<'_>, ledger: &Ledger) -> Result<Clearance, Objection> {
+        gate::review(retirement, ledger, &self.client.observe(ledger, BTreeMap::new(), true).await)
+    }
+
+    /// Searches for resources that the ledger lacks, and whose marks have a serial from `first_serial` on.
+    ///
+    /// # Errors
+    /// Fails if a request to Nova or Neutron does.
+    pub async fn strays(&self, ledger: &Ledger, first_serial: u64) -> Result<Strays, Error> {
+        self.client.strays(ledger, first_serial).await
+    }
+
+    /// Reads the ledger's resources and the [strays](Self::strays).
+    ///
+    /// # Errors
+    /// Fails if any service could not be searched.
+    pub async fn survey(&self, ledger: &Ledger, first_serial: u64) -> Result<Survey, Error> {
+        let (strays, observation) = tokio::join!(self.strays(ledger, first_serial), self.client.observe(ledger, BTreeMap::new(), false));
+        let strays = strays?;
+        strays.unsearched.clone().map_or(Ok(Survey { cluster: self.client.cluster.to_owned(), observation, strays }), Err)
     }
 
     async fn perform(&self, owner: &impl Owner, spec: Option<&Spec>, entry: &Entry, action: &Action) -> Outcome {
@@ -150,9 +181,16 @@ impl<'a> Reconciler<'a> {
         match self.client.create(spec, entry, inputs, &user_data).await {
             Ok(id) => Outcome { changes: vec![Change::Record(serial, id)], problem: None, has_succeeded: true },
             // The intent stays open, and the next passes search for its mark.
-            Err(error) if may_have_effect(&error) => failed(&error, Vec::new()),
+            Err(error) if may_have_effect(&error) => failed(&error, vec![Change::Doubt(serial, error.to_string())]),
             Err(error) => {
-                let failure = Change::Fail { role: role.clone(), reason: error.to_string(), definite: !error.is_transient() };
+                let is_unsupported = error.status() == Some(NOT_IMPLEMENTED);
+                let remedy =
+                    if is_unsupported && *role == Role::Balancer { "; set the label octavia_provider or octavia_lb_algorithm" } else { "" };
+                let failure = Change::Fail {
+                    role: role.clone(),
+                    reason: format!("{error}{remedy}"),
+                    definite: is_unsupported || !error.is_transient(),
+                };
                 failed(&error, vec![Change::Forget(serial), failure])
             }
         }
@@ -163,7 +201,7 @@ impl<'a> Reconciler<'a> {
 fn may_have_effect(error: &Error) -> bool {
     match error {
         Error::Lost { .. } | Error::TimedOut { .. } | Error::InvalidResponse { .. } => true,
-        Error::Refused { status, .. } => *status >= 500,
+        Error::Refused { status, .. } => *status >= 500 && *status != NOT_IMPLEMENTED,
         Error::Unreachable { .. } | Error::Credentials(_) | Error::NoEndpoint { .. } | Error::Settings(_) => false,
     }
 }

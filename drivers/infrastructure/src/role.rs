@@ -124,7 +124,7 @@ impl Role {
     }
 
     /// All roles that a node can have.
-    pub(crate) fn of_node(node: &NodeId) -> [Self; 5] {
+    pub fn of_node(node: &NodeId) -> [Self; 5] {
         [Self::Port, Self::BootVolume, Self::DataVolume, Self::Server, Self::Address].map(|role| role(node.clone()))
     }
 }
@@ -169,6 +169,10 @@ impl Spec {
             Role::BootVolume(_) | Role::DataVolume(_) => self.volume(role).is_some(),
             Role::Address(node) => self.nodes.get(node).is_some_and(|node| node.floating_ip),
         }
+    }
+
+    pub(crate) fn masters(&self) -> impl Iterator<Item = &NodeId> {
+        self.nodes.iter().filter(|(_, node)| node.tier == Tier::Masters).map(|(id, _)| id)
     }
 
     pub(crate) fn is_permanent(&self, node: &NodeId) -> bool {

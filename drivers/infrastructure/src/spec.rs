@@ -3,9 +3,14 @@
 //! Rules, pool members and the set of nodes follow a changed spec. Everything else is read when its resource is created, so a changed node
 //! needs a new index, or must be [retired](crate::Ledger::retire).
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use serde::{Deserialize, Serialize};
+
+use crate::role::Role;
 
 /// The desired infrastructure of one cluster. It refers to existing resources by ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +23,10 @@ pub struct Spec {
     pub rules: Vec<Rule>,
     /// The load balancer in front of the masters.
     pub balancer: Option<Balancer>,
+    /// The address that it has had, and gets again if it is deleted.
+    pub balancer_address: Option<String>,
+    /// The roles that keep their resource, but get none if they lack one.
+    pub paused: BTreeSet<Role>,
     /// The affinity policies of the node groups that have a Nova server group, by group name.
     pub server_groups: BTreeMap<String, String>,
     /// The nodes.

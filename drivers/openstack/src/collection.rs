@@ -34,6 +34,7 @@ impl Collection {
     pub const NETWORK_QUOTAS: Self = Self { target: Target::NEUTRON, path: "/quotas", key: "quota" };
     pub const SERVERS: Self = Self { target: Target::NOVA, path: "/servers", key: "server" };
     pub const SERVER_GROUPS: Self = Self { target: Target::NOVA, path: "/os-server-groups", key: "server_group" };
+    pub const SNAPSHOTS: Self = Self { target: Target::CINDER, path: "/snapshots", key: "snapshot" };
     pub const VOLUMES: Self = Self { target: Target::CINDER, path: "/volumes", key: "volume" };
     pub const BALANCERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/loadbalancers", key: "loadbalancer" };
     pub const LISTENERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/listeners", key: "listener" };

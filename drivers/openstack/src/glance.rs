@@ -25,6 +25,15 @@ pub struct Image {
     /// The `kube_version` property, if set.
     #[serde(default)]
     pub kube_version: Option<String>,
+    /// Its status. Only an `active` one can boot.
+    #[serde(default)]
+    pub status: Option<String>,
+    /// The smallest root disk, in GiB.
+    #[serde(default)]
+    pub min_disk: Option<u64>,
+    /// The least memory, in MiB.
+    #[serde(default)]
+    pub min_ram: Option<u64>,
 }
 
 /// Returns the visible images with this ID or name: `GET /images/{id}`, then `GET /images?name=`.

@@ -31,6 +31,9 @@ pub struct Flavor {
     /// Its memory in MiB.
     #[serde(default)]
     pub ram: u64,
+    /// Whether Nova refuses it for new servers.
+    #[serde(rename = "OS-FLV-DISABLED:disabled", default)]
+    pub is_disabled: bool,
 }
 
 /// A server.
@@ -93,6 +96,26 @@ pub async fn delete_server(session: &Session, id: &str) -> Result<Removal, Error
     Removal::of(Target::NOVA, &response, Removal::Going, &[StatusCode::CONFLICT, StatusCode::FORBIDDEN])
 }
 
+/// Starts shutting a server down.
+///
+/// # Errors
+/// Fails if the request to Nova fails; with 409 if the server is locked, or is stopping already.
+pub async fn stop_server(session: &Session, id: &str) -> Result<(), Error> {
+    session.call(Target::NOVA, Method::POST, &format!("/servers/{}/action", encoded(id)), Some(&json!({"os-stop": null}))).await.map(drop)
+}
+
+/// Whether the `nova-compute` of a server fails to answer a request for its console log. The guest may still run.
+///
+/// # Errors
+/// Fails if the request to Nova fails in another way.
+pub async fn host_is_silent(session: &Session, id: &str) -> Result<bool, Error> {
+    let (Some(id), body) = (segment(id), json!({"os-getConsoleOutput": {"length": 1}})) else { return Ok(false) };
+    match session.ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&body), &[]).await {
+        Err(Error::TimedOut { .. }) => Ok(true),
+        response => response.map(|response| response.status.is_server_error() && response.status != StatusCode::NOT_IMPLEMENTED),
+    }
+}
+
 /// Whether the host of a server is silent, but not marked as down yet.
 ///
 /// A deletion would then wait in the host's queue. When the host returns, it unbinds the ports that the server had, even if they belong to
@@ -102,14 +125,9 @@ pub async fn delete_server(session: &Session, id: &str) -> Result<Removal, Error
 /// # Errors
 /// Fails if a request to Nova fails, other than by the host's silence.
 pub async fn would_queue_deletion(session: &Session, id: &str) -> Result<bool, Error> {
-    let Some(id) = segment(id) else { return Ok(false) };
-    let action = async |body: Value| session.ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&body), &[]).await;
-    match action(json!({"os-getConsoleOutput": {"length": 1}})).await {
-        Ok(response) if !response.status.is_server_error() || response.status == StatusCode::NOT_IMPLEMENTED => return Ok(false),
-        Ok(_) | Err(Error::TimedOut { .. }) => {}
-        Err(error) => return Err(error),
-    }
-    let status = action(json!({"resize": {"flavorRef": format!("no-such-flavor-{id}")}})).await?.status;
+    let (Some(id), true) = (segment(id), host_is_silent(session, id).await?) else { return Ok(false) };
+    let resize = json!({"resize": {"flavorRef": format!("no-such-flavor-{id}")}});
+    let status = session.ask(Target::NOVA, Method::POST, &format!("/servers/{id}/action"), Some(&resize), &[]).await?.status;
     Ok(status == StatusCode::BAD_REQUEST || status.is_server_error())
 }
 

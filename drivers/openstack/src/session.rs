@@ -77,7 +77,7 @@ pub struct Session {
 }
 
 /// The source of a session's token.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum TokenSource {
     /// Fetched with credentials and renewed on expiry.
     Own(Credentials),
@@ -153,6 +153,12 @@ impl Session {
     #[must_use]
     pub fn with_guest_token(&self, secret: Secret, known: Arc<Token>) -> Self {
         Self::guest(&self.auth_url, secret, Some(known), Arc::clone(&self.transport)).at(self.interface, self.region.clone())
+    }
+
+    /// Returns a session for another region, which starts with this one's token.
+    pub async fn in_region(&self, region: &str) -> Self {
+        let current = self.current.lock().await.clone();
+        Self::of(&self.auth_url, self.source.clone(), current, Arc::clone(&self.transport)).at(self.interface, Some(region.to_owned()))
     }
 
     /// Selects the interface and region of endpoints.

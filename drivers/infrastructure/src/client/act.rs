@@ -24,13 +24,16 @@ impl Client<'_> {
         match action {
             Action::Create(_) => Err(Error::Settings(format!("{id} exists already"))),
             Action::Delete => self.delete(kind, id).await,
+            Action::Stop => nova::stop_server(session, id).await,
+            Action::ClearRoutes => collection.put(session, id, "", &json!({"router": {"routes": []}})).await,
             Action::AddRules(rules) => Collection::RULES.create_all(session, rules.iter().map(|rule| self.rule(id, rule)).collect()).await,
             Action::DeleteRule(rule) => Collection::RULES.delete(session, rule).await,
             Action::AttachSubnet(subnet) => collection.put(session, id, "/add_router_interface", &json!({"subnet_id": subnet})).await,
             Action::DetachSubnet(subnet) => collection.put(session, id, "/remove_router_interface", &json!({"subnet_id": subnet})).await,
             Action::Associate(port) => collection.put(session, id, "", &json!({"floatingip": {"port_id": port}})).await,
-            Action::SetMembers { pool, subnet, members } => {
+            Action::SetMembers { pool, subnet, members, foreign } => {
                 let members = members.iter().map(|(address, port)| json!({"address": address, "protocol_port": port, "subnet_id": subnet}));
+                let members = members.chain(foreign.iter().map(|(address, port)| json!({"address": address, "protocol_port": port})));
                 Collection::POOLS.put(session, pool, "/members", &json!({"members": members.collect::<Value>()})).await
             }
         }

@@ -13,6 +13,9 @@ use crate::{
     spec::{Balancer, Network, Node, NodeId, Spec},
 };
 
+/// The listener's idle timeout. Octavia's default of 50 s cuts quiet watches and logs.
+const IDLE_MS: u32 = 3_600_000;
+
 /// The resources of a role's prerequisites.
 pub(crate) type Inputs = BTreeMap<Role, Resource>;
 
@@ -48,7 +51,7 @@ impl Client<'_> {
                 let (balancer, subnet) = (spec.balancer.as_ref()?, inputs.get(&Role::Subnet)?);
                 json!({
                     "name": name, "description": mark, "tags": [self.tag()], "vip_subnet_id": subnet.id, "provider": balancer.provider,
-                    "listeners": [listener(balancer, &name, subnet.address.as_ref()?)],
+                    "listeners": [listener(balancer, &name, subnet.address.as_ref()?)], "vip_address": spec.balancer_address,
                 })
             }
             Role::BalancerAddress | Role::Address(_) => {
@@ -58,6 +61,8 @@ impl Client<'_> {
             Role::Port(_) => json!({
                 "name": name, "description": mark, "network_id": id(&Role::Network)?, "fixed_ips": [{"subnet_id": id(&Role::Subnet)?}],
                 "security_groups": [id(&Role::SecurityGroup(node?.tier))?], "binding:vnic_type": node?.bare_metal.then_some("baremetal"),
+                // A cloud without that extension rejects the field, and does not show it either.
+                "port_security_enabled": inputs.get(&Role::Network)?.lacks_port_security.then_some(true),
             }),
             Role::BootVolume(_) | Role::DataVolume(_) => {
                 let (volume, image) = (spec.volume(role)?, matches!(role, Role::BootVolume(_)).then_some(&node?.image));
@@ -83,7 +88,7 @@ impl Client<'_> {
     }
 
     /// Names are only for people. A node group's name may be too long for one, or have characters that the cloud's database lacks.
-    fn name(&self, role: &Role) -> String {
+    pub(super) fn name(&self, role: &Role) -> String {
         let role = role.to_string();
         let words = role.split(|char: char| !char.is_ascii_alphanumeric()).filter(|word| !["", "of", "the"].contains(word));
         format!("jeroboam-{}-{:.100}", self.cluster, words.collect::<Vec<_>>().join("-"))
@@ -109,7 +114,11 @@ fn listener(balancer: &Balancer, name: &str, subnet: &String) -> Value {
     let allowed = is_restricted.then(|| balancer.allowed_cidrs.iter().chain([subnet]).collect::<BTreeSet<_>>());
     let monitor = balancer.monitor.then(|| json!({"type": "TCP", "delay": 5, "timeout": 5, "max_retries": 5}));
     let pool = without_nulls(json!({"name": name, "protocol": "TCP", "lb_algorithm": balancer.algorithm, "healthmonitor": monitor}));
-    without_nulls(json!({"name": name, "protocol": "TCP", "protocol_port": balancer.port, "allowed_cidrs": allowed, "default_pool": pool}))
+    let idle_ms = (balancer.provider.as_deref() != Some("ovn")).then_some(IDLE_MS);
+    without_nulls(json!({
+        "name": name, "protocol": "TCP", "protocol_port": balancer.port, "allowed_cidrs": allowed, "default_pool": pool,
+        "timeout_client_data": idle_ms, "timeout_member_data": idle_ms,
+    }))
 }
 
 /// The volumes outlive their server, because the ledger deletes them. Nova wants the boot disk in any list, even if it is the flavor's.

@@ -2,8 +2,10 @@
 
 mod act;
 mod body;
+mod claims;
 mod observe;
 mod parse;
+mod strays;
 
 use futures::future::join_all;
 use openstack::{Error, Session};

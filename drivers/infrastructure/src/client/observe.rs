@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{CLUSTER_KEY, CONCURRENT, Client, parse};
 use crate::{
     ledger::{Entry, Ledger},
-    observation::{Health, Listing, Observation, Parts, Quota},
+    observation::{Health, Listing, Observation, Parts, Quota, Quotas},
     role::Kind,
 };
 
@@ -26,14 +26,16 @@ impl Client<'_> {
         ledger.entries().for_each(|entry| by_kind.entry(entry.role.kind()).or_default().push(entry));
         by_kind.retain(|kind, _| !known.contains_key(kind));
         let listings = join_all(by_kind.iter().map(|(kind, entries)| self.listing(*kind, entries)));
-        let (listings, available) = tokio::join!(listings, async { if with_quota { self.available().await } else { BTreeMap::new() } });
-        let mut observation = Observation { listings: known, available, ..Observation::default() };
+        let (listings, quotas) = tokio::join!(listings, async { if with_quota { self.quotas().await } else { Quotas::default() } });
+        let mut observation = Observation { listings: known, quotas, ..Observation::default() };
         for (kind, result) in by_kind.into_keys().zip(listings) {
             match result {
                 Ok(listing) => drop(observation.listings.insert(kind, listing)),
-                Err(error) => drop(observation.errors.insert(error.to_string())),
+                Err(error) => drop(observation.errors.insert(kind, error.to_string())),
             }
         }
+        self.read_claims(ledger, &mut observation).await;
+        self.classify_members(ledger, &mut observation).await;
         observation
     }
 
@@ -71,7 +73,7 @@ impl Client<'_> {
         Ok(listing)
     }
 
-    async fn search(&self, kind: Kind, entries: &[&Entry]) -> Result<Vec<Value>, Error> {
+    pub(super) async fn search(&self, kind: Kind, entries: &[&Entry]) -> Result<Vec<Value>, Error> {
         let (collection, session) = (kind.collection(), self.session);
         match kind {
             Kind::Server | Kind::Balancer => collection.list(session, &[("tags", &self.tag())]).await,
@@ -93,25 +95,32 @@ impl Client<'_> {
 
     async fn interfaces(&self, router: &str) -> Result<Parts, Error> {
         let ports = Collection::PORTS.list(self.session, &[("device_id", router)]).await?;
-        let addresses = ports.iter().filter(|port| port["device_id"] == router).filter_map(|port| port["fixed_ips"].as_array()).flatten();
+        let is_own =
+            |port: &&Value| ["network:router_gateway", "network:router_ha_interface"].iter().all(|owner| port["device_owner"] != *owner);
+        let addresses = ports
+            .iter()
+            .filter(is_own)
+            .filter(|port| port["device_id"] == router)
+            .filter_map(|port| port["fixed_ips"].as_array())
+            .flatten();
         Ok(Parts::Subnets(addresses.filter_map(|address| parse::text(&address["subnet_id"])).collect()))
     }
 
     async fn members(&self, pool: String) -> Result<Parts, Error> {
         let members = Collection::POOLS.children(self.session, &pool, "members").await?;
-        let member = |json: &Value| parse::text(&json["address"]).zip(parse::port_number(&json["protocol_port"]));
-        Ok(Parts::Pool { id: pool, members: members.iter().filter_map(member).collect() })
+        Ok(Parts::Pool { id: pool, members: members.iter().filter_map(parse::member).collect() })
     }
 
-    /// Leaves out the limits that are unlimited or cannot be read. Octavia does not report its usage.
-    async fn available(&self) -> BTreeMap<Quota, u64> {
-        let limits = async |target| self.session.get::<Value>(target, "/limits").await.unwrap_or_default()["limits"]["absolute"].clone();
+    /// Octavia does not report its usage.
+    async fn quotas(&self) -> Quotas {
+        let limits = async |target| self.session.get::<Value>(target, "/limits").await.map(|body| body["limits"]["absolute"].clone());
         let network = async {
             let project = self.session.granted().await.ok()?.token.project.as_ref()?.id.clone();
             Collection::NETWORK_QUOTAS.show(self.session, &project, "/details").await.ok()?
         };
         let (nova, cinder, neutron) = tokio::join!(limits(Target::NOVA), limits(Target::CINDER), network);
-        let neutron = neutron.unwrap_or_default();
+        let error = nova.as_ref().err().filter(|error| error.is_transient()).map(Error::to_string);
+        let [nova, cinder, neutron] = [nova.ok(), cinder.ok(), neutron].map(Option::unwrap_or_default);
         let absolute = [
             (Quota::Count(Kind::Server), &nova["maxTotalInstances"], &nova["totalInstancesUsed"]),
             (Quota::Count(Kind::ServerGroup), &nova["maxServerGroups"], &nova["totalServerGroupsUsed"]),
@@ -130,6 +139,14 @@ impl Client<'_> {
             (Quota::Rules, "security_group_rule"),
         ];
         let all = absolute.into_iter().chain(detailed.map(|(quota, name)| (quota, &neutron[name]["limit"], &neutron[name]["used"])));
-        all.filter_map(|(quota, limit, used)| Some((quota, limit.as_u64()?.saturating_sub(used.as_u64()?)))).collect()
+        let mut quotas = Quotas { error, ..Quotas::default() };
+        for (quota, limit, used) in all {
+            match (quota, limit.as_i64(), used.as_i64()) {
+                (Quota::Cores | Quota::RamMb | Quota::Count(Kind::ServerGroup), Some(0), _) => quotas.ambiguous.extend([quota]),
+                (_, Some(limit @ 0..), Some(used)) => quotas.unused.extend([(quota, limit.saturating_sub(used))]),
+                _ => {}
+            }
+        }
+        quotas
     }
 }

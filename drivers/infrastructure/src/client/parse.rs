@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::MARK_KEY;
 use crate::{
-    observation::{Health, ObservedRule, Parts, Permission, Remote, Resource},
+    observation::{Claim, Health, Member, ObservedRule, Parts, Permission, Remote, Resource},
     role::Kind,
 };
 
@@ -26,9 +26,12 @@ pub(super) fn resource(kind: Kind, json: &Value, tag: &str) -> Option<Resource> 
         Kind::ServerGroup => &json["name"],
         _ => &json["description"],
     };
+    let is_ipv4 = |address: &&Value| address.as_str().is_some_and(|address| !address.contains(':'));
+    let attached = list(&json["attachments"]).map(|attachment| &attachment["server_id"]);
     let (address, port) = match kind {
         Kind::Subnet => (&json["cidr"], &Value::Null),
-        Kind::Port => (&json["fixed_ips"][0]["ip_address"], &json["id"]),
+        // Neutron adds the addresses of SLAAC subnets unasked, and sorts all as text.
+        Kind::Port => (list(&json["fixed_ips"]).map(|fixed| &fixed["ip_address"]).find(is_ipv4).unwrap_or(&Value::Null), &json["id"]),
         Kind::FloatingIp => (&json["floating_ip_address"], &json["port_id"]),
         Kind::Balancer => (&json["vip_address"], &json["vip_port_id"]),
         _ => (&Value::Null, &Value::Null),
@@ -42,7 +45,37 @@ pub(super) fn resource(kind: Kind, json: &Value, tag: &str) -> Option<Resource> 
         address: text(address),
         port: text(port),
         parts: rules.map_or(Parts::None, Parts::Rules),
+        name: text(&json["name"]).unwrap_or_default(),
+        servers: attached.chain(list(&json["members"])).chain([&json["device_id"]]).filter_map(text).collect(),
+        host: text(&json["hostId"]),
+        flavor: text(&json["flavor"]["original_name"]),
+        image: text(&json["image"]["id"]).or_else(|| text(&json["volume_image_metadata"]["image_id"])),
+        is_locked: json["locked"] == true,
+        lacks_port_security: json["port_security_enabled"] == false,
+        has_routes: list(&json["routes"]).next().is_some(),
+        claim: Claim::Unchecked,
     })
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+/// A member of a pool, with its address and port.
+pub(super) fn member(json: &Value) -> Option<((String, u16), Member)> {
+    let health = if json["provisioning_status"] == "ERROR" {
+        Health::Failed("is in ERROR".to_owned())
+    } else if json["admin_state_up"] == false || json["weight"] == 0 {
+        Health::Busy("is disabled".to_owned())
+    } else if json["operating_status"] == "ERROR" {
+        Health::Busy("fails its health check".to_owned())
+    } else {
+        Health::Ready
+    };
+    Some((
+        (text(&json["address"])?, port_number(&json["protocol_port"])?),
+        Member { subnet: text(&json["subnet_id"]), health, is_ours: false },
+    ))
 }
 
 fn health(kind: Kind, json: &Value) -> Health {

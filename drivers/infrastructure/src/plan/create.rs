@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Planner, priority};
+use super::{Action, Planner, delete::PATIENCE_MS, priority};
 use crate::{
-    ledger::{Change, InvalidChange, State},
+    ledger::{Change, Entry, InvalidChange, State},
     observation::{Parts, Resource},
     role::{Kind, Role},
-    spec::Spec,
+    spec::{NodeId, Spec, Tier},
 };
 
 const FIRST_BACKOFF_MS: u64 = 2000;
@@ -28,18 +28,21 @@ impl Planner<'_> {
                     self.wait(&role);
                     self.change(Change::Borrow(role, id.to_owned()))?;
                 }
+                None if spec.paused.contains(&role) => {}
                 None if self.fate_sharing(&role).iter().any(|role| self.ledger.has_given_up(role)) => {}
                 None => vacant.push(role),
             }
         }
         // The cloud refuses a second subnet with the same range, and a second floating IP or server on a port.
-        let shares_port = |role: &Role| matches!(role, Role::Server(node) if spec.is_permanent(node));
         let mut unique = self.entries(&[State::Condemned]);
-        unique.retain(|entry| matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp) || shares_port(&entry.role));
+        unique.retain(|entry| {
+            !entry.is_held
+                && (matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp | Kind::Balancer) || self.is_in_the_way(spec, entry))
+        });
         let mut admitted = self.within_quota(spec, vacant);
         admitted.sort_by_cached_key(|role| priority::is_of_worker(spec, role));
         for role in &admitted {
-            let is_early = self.awaits_server(role) || self.yields_to_masters(spec, role);
+            let is_early = self.awaits_server(role) || self.yields_to_masters(spec, role) || self.awaits_placement(spec, role);
             if !self.has_room(role) || is_early || self.fate_sharing(role).iter().any(|role| self.is_backing_off(role)) {
                 self.wait(role);
             } else if unique.iter().all(|entry| entry.role != *role) {
@@ -47,6 +50,25 @@ impl Planner<'_> {
             }
         }
         Ok(admitted.into_iter().filter(|role| self.ledger.live(role).is_none()).collect())
+    }
+
+    /// Whether a condemned server has its successor's port or, unless its deletion is stuck, the host that a new master should get.
+    fn is_in_the_way(&self, spec: &Spec, entry: &Entry) -> bool {
+        let Role::Server(node) = &entry.role else { return false };
+        let has_port = self.ledger.live(&Role::Port(node.clone())).is_some_and(|port| entry.uses.contains(&port.serial));
+        let has_host = spec.server_groups.contains_key(&node.group) && !priority::is_of_worker(spec, &entry.role);
+        has_port || (has_host && self.age_ms(entry.changed_ms) < PATIENCE_MS)
+    }
+
+    /// Nova's soft anti-affinity counts only the servers that have spawned, so it would put simultaneous masters on one host.
+    fn awaits_placement(&self, spec: &Spec, role: &Role) -> bool {
+        let Role::Server(node) = role else { return false };
+        let is_building =
+            |other: &NodeId| self.ledger.live(&Role::Server(other.clone())).is_some_and(|server| server.state != State::Ready);
+        let is_spread = spec.server_groups.get(&node.group).is_some_and(|policy| policy == "soft-anti-affinity");
+        is_spread
+            && spec.nodes.get(node).is_some_and(|node| node.tier == Tier::Masters && !node.bare_metal)
+            && spec.masters().any(is_building)
     }
 
     /// A floating IP is not needed before cloud-init has run. Earlier, it would compete with Nova for Neutron, and be lost with a failed
@@ -82,7 +104,8 @@ impl Planner<'_> {
             inputs.insert(prerequisite, Resource { parts: Parts::None, ..resource.clone() });
         }
         let serial = self.ledger.next_serial();
+        self.change(Change::Intend { serial, role: role.clone(), uses })?;
         self.act(&role, serial, Action::Create(inputs));
-        self.change(Change::Intend { serial, role, uses })
+        Ok(())
     }
 }

@@ -9,16 +9,18 @@ use crate::{
 
 /// A busy resource is left alone for this time. Afterwards the request is sent anyway: its refusal tells the user the cause, and Nova acts
 /// on a repeated request once it has marked the server's host as down.
-const PATIENCE_MS: u64 = 60_000;
+pub(super) const PATIENCE_MS: u64 = 60_000;
 
 impl Planner<'_> {
     pub(super) fn delete(&mut self) -> Result<(), InvalidChange> {
         for entry in self.entries(&[State::Condemned]) {
-            if matches!(self.presence(&entry), Presence::Absent) {
+            if entry.is_held && self.spec.zip(entry.role.node()).is_none_or(|(spec, node)| !spec.nodes.contains_key(node)) {
+                self.change(Change::Release(entry.serial))?;
+            } else if !entry.is_held && matches!(self.presence(&entry), Presence::Absent) {
                 self.change(Change::Forget(entry.serial))?;
             }
         }
-        let (condemned, in_use) = (self.entries(&[State::Condemned]), self.in_use());
+        let (condemned, in_use) = (Vec::from_iter(self.ledger.entries().filter(|entry| entry.is_leaving()).cloned()), self.ledger.in_use());
         let has_router = condemned.iter().any(|entry| entry.role.kind() == Kind::Router);
         let subnets: Vec<_> =
             condemned.iter().filter(|entry| entry.role.kind() == Kind::Subnet).filter_map(|entry| entry.id.as_ref()).collect();
@@ -31,7 +33,15 @@ impl Planner<'_> {
             }
             // An interface on another subnet is the user's, and blocks the deletion.
             let attached = subnets.iter().find(|subnet| matches!(&resource.parts, Parts::Subnets(attached) if attached.contains(**subnet)));
-            self.act(&entry.role, entry.serial, attached.map_or(Action::Delete, |subnet| Action::DetachSubnet((*subnet).clone())));
+            // Neutron keeps an interface that a route needs. With another interface, the routes may be those of the user's subnet.
+            let action = match attached {
+                Some(_) if resource.has_routes && matches!(&resource.parts, Parts::Subnets(all) if all.len() == 1) => Action::ClearRoutes,
+                Some(subnet) => Action::DetachSubnet((*subnet).clone()),
+                None => Action::Delete,
+            };
+            if let Some(reason) = self.act(&entry.role, entry.serial, action) {
+                self.change(Change::Keep(entry.serial, format!("kept the {} ({}), because {reason}", entry.role, resource.id)))?;
+            }
         }
         Ok(())
     }

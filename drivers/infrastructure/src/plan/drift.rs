@@ -7,13 +7,14 @@ use std::collections::BTreeSet;
 use super::{Action, Planner};
 use crate::{
     ledger::State,
-    observation::{Parts, Permission, Presence, Remote},
+    observation::{Health, Parts, Permission, Presence, Remote},
     role::Role,
     spec::{Rule, Source, Spec, Tier},
 };
 
 impl Planner<'_> {
-    pub(super) fn repair(&mut self, spec: &Spec) {
+    /// With `retries`, members in `ERROR` are requested again. An operation would never end if it did that.
+    pub(super) fn repair(&mut self, spec: &Spec, retries: bool) {
         if let (Some((serial, _)), Some((_, subnet))) = (self.usable(&Role::Router), self.usable(&Role::Subnet))
             && !self.is_routed()
         {
@@ -22,7 +23,7 @@ impl Planner<'_> {
         for tier in [Tier::Masters, Tier::Workers] {
             self.repair_rules(spec, tier);
         }
-        self.repair_members(spec);
+        self.repair_members(spec, retries);
         self.repair_address(&Role::BalancerAddress, &Role::Balancer);
         for node in spec.nodes.keys() {
             self.repair_address(&Role::Address(node.clone()), &Role::Port(node.clone()));
@@ -62,24 +63,27 @@ impl Planner<'_> {
         Some(())
     }
 
-    fn repair_members(&mut self, spec: &Spec) -> Option<()> {
+    fn repair_members(&mut self, spec: &Spec, retries: bool) -> Option<()> {
         let (port, (serial, balancer)) = (spec.balancer.as_ref()?.port, self.usable(&Role::Balancer)?);
         let Parts::Pool { id, members: observed } = &balancer.parts else {
             self.problem(&Role::Balancer, format!("{} has lost its pool", balancer.id));
             return None;
         };
         let mut members = BTreeSet::new();
-        for (node, _) in spec.nodes.iter().filter(|(_, node)| node.tier == Tier::Masters) {
-            let Some(entry) = self.ledger.live(&Role::Port(node.clone())).filter(|entry| entry.state == State::Ready) else { continue };
+        let ports = Vec::from_iter(spec.masters().cloned().map(Role::Port));
+        for entry in self.ledger.entries().filter(|entry| (entry.state == State::Ready || entry.is_held) && ports.contains(&entry.role)) {
             match self.presence(entry) {
                 Presence::Present(resource) => members.extend(resource.address.clone().map(|address| (address, port))),
                 Presence::Absent => {}
                 Presence::Unknown => return None,
             }
         }
-        if members != *observed {
+        let others = observed.iter().filter(|(key, _)| !members.contains(*key));
+        let foreign = BTreeSet::from_iter(others.filter(|(_, member)| !member.is_ours).map(|(key, _)| key.clone()));
+        let is_set = |key| observed.get(key).is_some_and(|member| !(retries && matches!(member.health, Health::Failed(_))));
+        if !members.is_empty() && (members.len() + foreign.len() != observed.len() || !members.iter().all(is_set)) {
             let subnet = self.usable(&Role::Subnet)?.1.id.clone();
-            self.act(&Role::Balancer, serial, Action::SetMembers { pool: id.clone(), subnet, members });
+            self.act(&Role::Balancer, serial, Action::SetMembers { pool: id.clone(), subnet, members, foreign });
         }
         Some(())
     }
@@ -87,7 +91,7 @@ impl Planner<'_> {
     fn repair_address(&mut self, role: &Role, target: &Role) -> Option<()> {
         let ((serial, address), port) = (self.usable(role)?, self.usable(target)?.1.port.as_ref()?);
         match &address.port {
-            None => self.act(role, serial, Action::Associate(port.clone())),
+            None => drop(self.act(role, serial, Action::Associate(port.clone()))),
             // Taking it back would cut off the user's own server.
             Some(other) if other != port => self.problem(role, format!("{} was moved to the port {other}", address.id)),
             Some(_) => {}

@@ -7,12 +7,13 @@ mod create;
 mod delete;
 mod drift;
 mod priority;
-mod quota;
+pub(crate) mod quota;
 mod review;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
+    gate::{self, Verdict},
     ledger::{Change, Entry, InvalidChange, Ledger, State},
     observation::{Health, Observation, Permission, Presence, Resource},
     report::{Problem, Report},
@@ -29,6 +30,10 @@ pub(crate) enum Action {
     /// Holds the resources of the prerequisites.
     Create(BTreeMap<Role, Resource>),
     Delete,
+    /// Shuts a server down.
+    Stop,
+    /// Removes the static routes of a router.
+    ClearRoutes,
     AddRules(Vec<Permission>),
     DeleteRule(String),
     /// Gives a router an interface on this subnet.
@@ -40,6 +45,8 @@ pub(crate) enum Action {
         pool: String,
         subnet: String,
         members: BTreeSet<(String, u16)>,
+        /// The members that stay because they may be a user's. Octavia deletes all that a request omits.
+        foreign: BTreeSet<(String, u16)>,
     },
 }
 
@@ -67,7 +74,7 @@ pub(crate) fn plan(
     planner.delete()?;
     let mut admitted = BTreeSet::new();
     if let Some(spec) = spec {
-        planner.repair(spec);
+        planner.repair(spec, false);
         admitted = planner.create(spec)?;
         planner.defer_rules();
     }
@@ -79,7 +86,7 @@ pub(crate) fn plan(
 /// Plans only the calls that repair drift, which need no commit.
 pub(crate) fn plan_repairs(spec: &Spec, ledger: &Ledger, observation: &Observation, now_ms: u64) -> (Vec<(u64, Action)>, Vec<Problem>) {
     let mut planner = Planner::new(Some(spec), ledger, observation, now_ms);
-    planner.repair(spec);
+    planner.repair(spec, true);
     (planner.actions.into_values().flatten().collect(), planner.problems)
 }
 
@@ -98,7 +105,11 @@ struct Planner<'a> {
 
 impl<'a> Planner<'a> {
     fn new(spec: Option<&'a Spec>, ledger: &Ledger, observation: &'a Observation, now_ms: u64) -> Self {
-        let general = observation.errors.iter().map(|error| Problem { role: None, group: None, message: error.clone() });
+        let general = BTreeSet::from_iter(observation.errors.values()).into_iter().map(|error| Problem {
+            role: None,
+            group: None,
+            message: error.clone(),
+        });
         let own = ledger.entries().filter_map(|entry| Some(Problem::of(&entry.role, observation.error(entry)?.clone())));
         let (problems, changes, actions, pending) = (general.chain(own).collect(), Vec::new(), BTreeMap::new(), BTreeSet::new());
         Self {
@@ -130,11 +141,19 @@ impl<'a> Planner<'a> {
         self.pending.insert(role.clone());
     }
 
-    fn act(&mut self, role: &Role, serial: u64, action: Action) {
+    /// Adds a call if the gate permits it. Returns the reason if the resource is to be left to a user.
+    fn act(&mut self, role: &Role, serial: u64, action: Action) -> Option<String> {
         self.wait(role);
+        let action = match gate::check(&action, self.ledger.entry(serial)?, &self.ledger, self.observation) {
+            Verdict::Permit => action,
+            Verdict::StopFirst => Action::Stop,
+            Verdict::Wait => return None,
+            Verdict::Keep(reason) => return Some(reason),
+        };
         if self.has_room(role) {
             self.actions.entry(role.kind().service()).or_default().push((serial, action));
         }
+        None
     }
 
     fn problem(&mut self, role: &Role, message: String) {
@@ -158,10 +177,5 @@ impl<'a> Planner<'a> {
     fn usable(&self, role: &Role) -> Option<(u64, &'a Resource)> {
         let entry = self.ledger.live(role).filter(|entry| matches!(entry.state, State::Ready | State::Borrowed))?;
         self.observation.resource(entry).filter(|resource| resource.health == Health::Ready).map(|resource| (entry.serial, resource))
-    }
-
-    /// The serials of the resources that an existing resource is built on.
-    fn in_use(&self) -> BTreeSet<u64> {
-        self.ledger.entries().filter(|entry| entry.id.is_some()).flat_map(|entry| entry.uses.iter().copied()).collect()
     }
 }

@@ -17,7 +17,7 @@ use crate::{
 /// Neutron gives each new security group two egress rules.
 const DEFAULT_RULES: u64 = 2;
 
-fn cost(spec: &Spec, role: &Role) -> Vec<(Quota, u64)> {
+pub(crate) fn cost(spec: &Spec, role: &Role) -> Vec<(Quota, u64)> {
     let mut cost = vec![(Quota::Count(role.kind()), 1)];
     cost.extend(spec.volume(role).map(|volume| (Quota::VolumeGb, volume.size_gb)));
     match role {
@@ -36,7 +36,7 @@ fn cost(spec: &Spec, role: &Role) -> Vec<(Quota, u64)> {
     cost
 }
 
-fn unit(quota: Quota) -> &'static str {
+pub(crate) fn unit(quota: Quota) -> &'static str {
     match quota {
         Quota::Count(Kind::Network) => "networks",
         Quota::Count(Kind::Subnet) => "subnets",
@@ -72,7 +72,8 @@ impl Planner<'_> {
         let mut needs = Vec::from_iter(needs);
         needs.sort_by_cached_key(|(group, _)| group.as_deref().is_some_and(has_workers));
 
-        let mut available = self.observation.available.clone();
+        let mut available =
+            BTreeMap::from_iter(self.observation.quotas.unused.iter().map(|(quota, left)| (*quota, 0_u64.saturating_add_signed(*left))));
         for (group, need) in needs {
             let shortage = |(quota, needed): (&Quota, &u64)| {
                 available.get(quota).filter(|left| *left < needed).map(|left| format!("{needed} {} ({left} available)", unit(*quota)))

@@ -12,6 +12,9 @@ use crate::{
 
 /// An intent whose resource has not appeared after this time is given up. That is safe at any time; a shorter one only wastes resources.
 const ABANDON_AFTER_MS: u64 = 15_000;
+/// The same if the request was sent and has no clear result. It doubles with each attempt, so that even a very slow cloud gets its time.
+const SLOW_CREATE_MS: u64 = 60_000;
+const MAX_DOUBLINGS: u32 = 3;
 /// The time after its intent within which a create request normally takes effect. The deletion of a cluster waits for it.
 const LATE_CALL_MS: u64 = 75_000;
 /// An abandoned intent is remembered this long, for a request that a frozen owner or a stalled service has held.
@@ -42,9 +45,10 @@ impl Planner<'_> {
             let is_missing = listings.contains_key(&kind);
             match (by_mark.get(&(kind, entry.mark(cluster))), entry.state) {
                 (Some(id), _) => self.change(Change::Record(entry.serial, (*id).clone()))?,
-                (None, State::Intended) if is_missing && age_ms >= ABANDON_AFTER_MS => {
+                (None, State::Intended) if is_missing && age_ms >= self.patience_ms(&entry) => {
                     self.change(Change::Abandon(entry.serial))?;
-                    self.fail(&entry.role, "the outcome of the create request is unknown".to_owned(), false)?;
+                    let cause = entry.doubt.map(|error| format!(": {error}")).unwrap_or_default();
+                    self.fail(&entry.role, format!("the outcome of the create request is unknown{cause}"), false)?;
                     self.wait(&entry.role);
                 }
                 (None, State::Intended) => self.wait(&entry.role),
@@ -56,9 +60,14 @@ impl Planner<'_> {
         Ok(())
     }
 
+    fn patience_ms(&self, entry: &Entry) -> u64 {
+        let attempts = self.ledger.failures().get(&entry.role).map_or(0, |failure| failure.attempts);
+        if entry.doubt.is_some() { SLOW_CREATE_MS << attempts.min(MAX_DOUBLINGS) } else { ABANDON_AFTER_MS }
+    }
+
     /// Confirms, condemns or reports the resources that hold a role.
     pub(super) fn review_resources(&mut self) -> Result<(), InvalidChange> {
-        let in_use = self.in_use();
+        let in_use = self.ledger.in_use();
         for Entry { serial, .. } in self.entries(&[State::Created, State::Ready, State::Borrowed]) {
             // The failure of a server may have condemned this one meanwhile.
             let Some(entry) = self.ledger.entry(serial).filter(|entry| entry.state.is_live()).cloned() else { continue };
@@ -128,7 +137,8 @@ impl Planner<'_> {
     /// Whether a new resource can stand in for one that has disappeared. Certificates and kubeconfigs name the API's address.
     fn is_replaceable(&self, role: &Role, is_used: bool) -> bool {
         match role {
-            Role::Server(_) | Role::Balancer | Role::BalancerAddress => false,
+            Role::Server(_) | Role::BalancerAddress => false,
+            Role::Balancer => self.spec.is_some_and(|spec| spec.balancer_address.is_some()),
             Role::Address(node) => {
                 self.spec.is_some_and(|spec| spec.balancer.is_some() || spec.nodes.get(node).is_some_and(|node| node.tier == Tier::Workers))
             }

@@ -57,6 +57,8 @@ pub(crate) fn spec(workers: u64) -> Spec {
         }),
         server_groups: [("master".to_owned(), "soft-anti-affinity".to_owned())].into(),
         nodes: [].into(),
+        balancer_address: None,
+        paused: [].into(),
     };
     add_node(&mut spec, "master", 0);
     (0..workers).for_each(|index| _ = add_node(&mut spec, "worker", index));

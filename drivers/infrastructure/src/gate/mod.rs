@@ -1,0 +1,58 @@
+//! The gate for destructive calls. Pure.
+//!
+//! The planner can add no call but through `check`. Condemnation is final, so a master passes [`Retirement`]'s checks before it.
+//! Missing information closes the gate.
+
+mod masters;
+
+pub use masters::{Clearance, Objection, Overlap, Retirement};
+pub(crate) use masters::{balancer_objection, review};
+
+use crate::{
+    ledger::{Entry, Ledger},
+    observation::{Claim, Health, Observation, Parts},
+    plan::Action,
+    role::Kind,
+};
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Permit,
+    /// A later pass may know more.
+    Wait,
+    /// Never: the resource is a user's now, for this reason.
+    Keep(String),
+    /// The server's volume goes to a successor. Nova deletes a server whose host is down only on paper, and both would write to it.
+    StopFirst,
+}
+
+/// Judges a call for the resource of `entry`.
+pub(crate) fn check(action: &Action, entry: &Entry, ledger: &Ledger, observation: &Observation) -> Verdict {
+    let permit_if = |is_safe: bool| if is_safe { Verdict::Permit } else { Verdict::Wait };
+    let Some(resource) = observation.resource(entry) else { return permit_if(matches!(action, Action::Create(_))) };
+    match (action, &resource.parts) {
+        (Action::Create(_) | Action::AddRules(_) | Action::AttachSubnet(_), _) => Verdict::Permit,
+        (Action::Associate(_), _) => permit_if(resource.port.is_none()),
+        (Action::DeleteRule(id), Parts::Rules(rules)) => permit_if(rules.iter().any(|rule| rule.id == *id && rule.is_ours)),
+        (Action::SetMembers { members, foreign, .. }, Parts::Pool { members: present, .. }) => {
+            let mut removed = present.iter().filter(|(key, _)| !members.contains(*key) && !foreign.contains(*key));
+            permit_if(!members.is_empty() && removed.all(|(_, member)| member.is_ours))
+        }
+        (Action::DeleteRule(_) | Action::SetMembers { .. }, _) => Verdict::Wait,
+        (Action::Stop | Action::ClearRoutes | Action::DetachSubnet(_), _) => permit_if(entry.is_leaving()),
+        (Action::Delete, _) => {
+            let mut parts = entry.uses.iter().filter_map(|serial| ledger.entry(*serial));
+            match (entry.role.kind(), &resource.claim) {
+                _ if !entry.is_leaving() => Verdict::Wait,
+                (_, Claim::Claimed(reason)) => Verdict::Keep(reason.clone()),
+                (Kind::FloatingIp | Kind::Port | Kind::Volume, Claim::Unchecked) => Verdict::Wait,
+                (Kind::Server, _)
+                    if resource.health == Health::Ready && parts.any(|part| part.role.kind() == Kind::Volume && part.state.is_live()) =>
+                {
+                    Verdict::StopFirst
+                }
+                _ => Verdict::Permit,
+            }
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The state of an idle cluster's resources, for its health. Pure.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    gate::{self, Objection},
+    ledger::Ledger,
+    observation::{Observation, Presence},
+    report::Problem,
+    role::Role,
+    spec::{NodeId, Spec},
+};
+
+/// The result of [`Reconciler::repair`](crate::Reconciler::repair).
+#[derive(Clone, Debug, Default)]
+pub struct Inspection {
+    /// The roles that it has repaired, and the problems.
+    pub repairs: Vec<Result<Role, Problem>>,
+    /// Why the load balancer is not known to forward to every master, as seen before the repairs.
+    pub balancer: Option<String>,
+    /// Whether a service could not be read.
+    pub is_partial: bool,
+    /// Whether the load balancer has been deleted.
+    pub lacks_balancer: bool,
+    /// The largest set of masters on one host, if it has several.
+    pub on_one_host: Vec<NodeId>,
+}
+
+impl Inspection {
+    pub(crate) fn of(spec: &Spec, ledger: &Ledger, observation: &Observation, now_ms: u64) -> Self {
+        let lacks = |role| {
+            spec.wants(&role) && ledger.live(&role).is_none_or(|entry| matches!(observation.presence(entry, now_ms), Presence::Absent))
+        };
+        let objection = gate::balancer_objection(spec, ledger, observation, spec.masters()).err();
+        let lost_address = || {
+            lacks(Role::BalancerAddress).then(|| "its floating IP was deleted; only an operator can allocate that address again".to_owned())
+        };
+        let mut hosts: BTreeMap<&String, Vec<NodeId>> = BTreeMap::new();
+        for node in spec.masters() {
+            if let Some(host) = ledger.live(&Role::Server(node.clone())).and_then(|entry| observation.resource(entry)?.host.as_ref()) {
+                hosts.entry(host).or_default().push(node.clone());
+            }
+        }
+        Self {
+            repairs: Vec::new(),
+            balancer: objection.map(|(Objection::Final(reason) | Objection::Transient(reason))| reason).or_else(lost_address),
+            is_partial: !observation.errors.is_empty(),
+            lacks_balancer: lacks(Role::Balancer),
+            on_one_host: hosts.into_values().filter(|masters| masters.len() > 1).max_by_key(Vec::len).unwrap_or_default(),
+        }
+    }
+}
