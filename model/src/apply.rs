@@ -193,6 +193,7 @@ fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
         Command::SecretsReseal(command) => cluster_secrets::contents::reencrypt(context, command),
         Command::LedgerWrite(command) => ledger::write(context, command),
         Command::ClusterChange(command) => cluster::change::change(context, command),
+        Command::ClusterResync(command) => cluster::resync::resync(context, command),
         Command::ClusterRestore(command) => cluster::restore::restore(context, &command),
         Command::ClusterAccess(command) => cluster::access::record(context, &command),
         Command::SnapshotCreate(command) => snapshot::apply::create(context, &command),

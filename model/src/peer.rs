@@ -40,6 +40,8 @@ pub mod method {
     pub const LOOK_CLUSTER: &str = "cluster.look";
     /// [`super::ObserveClusterRequest`] → [`super::Obstacles`].
     pub const OBSTACLES: &str = "cluster.obstacles";
+    /// [`super::ObserveClusterRequest`] → [`crate::cluster::resync::Findings`].
+    pub const SURVEY: &str = "cluster.survey";
     /// [`super::join::JoinRequest`] → [`super::join::JoinResponse`].
     pub const JOIN: &str = "cluster.join";
     /// [`super::TunnelRequest`] → stream of a master's bytes; to any member, which refuses unless it holds a tunnel of the cluster.

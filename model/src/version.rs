@@ -74,6 +74,8 @@ pub enum Gate {
     ContainerDetails,
     /// A workload that the engine refuses to create is deleted.
     RefusedWorkloadsAreDeleted,
+    /// The reason of an overdue operation says what it was waiting for.
+    TimeoutsKeepTheirCause,
     /// One project neither halts nor delays a fleet upgrade, a cluster remembers its former trusts, and new clusters are told from old
     /// ones ([`Coverage`]).
     TenantIsolation,
@@ -96,7 +98,7 @@ impl Gate {
             | Self::UpgradedKubeTag
             | Self::RotationChangesUser => 12,
             Self::ContainerDetails | Self::RefusedWorkloadsAreDeleted => SERVING,
-            Self::TenantIsolation => 16,
+            Self::TimeoutsKeepTheirCause | Self::TenantIsolation => 16,
         };
         cluster_version >= since
     }
@@ -146,6 +148,7 @@ pub fn needed(command: &Command) -> u32 {
         Command::WorkloadCreate(command) if command.spec.envelope.is_some() => SERVING,
         Command::WorkloadUpdate(command) if command.spec.envelope.is_some() => SERVING,
         Command::SpecEncrypt(_) | Command::ContainerSession(_) => SERVING,
+        Command::ClusterResync(_) => 16,
         _ => FIRST,
     }
 }

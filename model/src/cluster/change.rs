@@ -24,6 +24,19 @@ use crate::{
     tables::Fault,
 };
 
+/// The key in a cluster's health that tells of nodes which differ from its settings.
+pub const DIVERGENCE: &str = "warning.nodes";
+
+/// Returns whether the owner has found nodes of an unfinished change or upgrade. The status tells that only until the next operation.
+pub fn has_diverged(cluster: &Cluster) -> bool {
+    cluster.observed.as_ref().is_some_and(|observed| observed.health_reason.contains_key(DIVERGENCE))
+}
+
+/// Returns whether a change or an upgrade may have stopped halfway.
+pub fn is_unfinished(cluster: &Cluster) -> bool {
+    cluster.status() == Status::UpdateFailed || has_diverged(cluster)
+}
+
 /// The spec that a change asks for.
 #[derive(Clone, PartialEq, Message)]
 pub struct Target {

@@ -4,6 +4,7 @@
 //! when it is accepted and when its batch starts.
 
 use crate::{
+    View,
     cluster::{Cluster, heal, upgrade::ensure_idle},
     command::ClusterResize,
     context::{Abort, CommandResult, Context, refuse},
@@ -73,4 +74,10 @@ pub(super) fn successor(machine: &Machine, nodes: &[Node]) -> Option<Machine> {
         return None;
     }
     nodes.iter().filter_map(Machine::of).find(|other| other.master && other.group == machine.group && other.name == machine.name)
+}
+
+/// Returns the only master, if `entries` name it. A [change](super::change) replaces it, because that needs no quorum.
+pub fn only(view: &dyn View, group: &NodeGroup, entries: &[String]) -> Option<Machine> {
+    let named = node::reference::resolve(view, group, entries).ok().filter(|named| named.len() == 1 && group.node_count == 1)?;
+    named.into_iter().next().map(|machine| Machine { pinned: true, ..machine })
 }

@@ -30,6 +30,7 @@ pub mod reset;
 pub(crate) mod resize;
 pub mod resolved;
 pub(crate) mod restore;
+pub mod resync;
 mod rollback;
 pub(crate) mod rotate;
 pub mod skew;

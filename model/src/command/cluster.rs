@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use prost::Message;
 
 use crate::{
-    cluster::{ClusterSpec, change::Target, resolved::ResolvedIds},
+    cluster::{ClusterSpec, change::Target, resolved::ResolvedIds, resync::Findings},
     cluster_secrets::Secrets,
     id::{ClusterId, NodeGroupId, NodeId, OperationId, SnapshotId, TemplateId},
     operation::Machine,
@@ -285,6 +285,23 @@ pub struct ClusterRestore {
     /// The snapshot.
     #[prost(message, required, tag = "4")]
     pub snapshot: SnapshotId,
+}
+
+/// Bring a cluster's records in line with the cloud.
+#[derive(Clone, PartialEq, Message)]
+pub struct ClusterResync {
+    /// The cluster.
+    #[prost(message, required, tag = "1")]
+    pub id: ClusterId,
+    /// The required revision, or 0 for any.
+    #[prost(uint64, tag = "2")]
+    pub expected_revision: u64,
+    /// The owner's findings.
+    #[prost(message, required, tag = "3")]
+    pub findings: Findings,
+    /// The template of the image that the default groups have been upgraded to.
+    #[prost(message, optional, tag = "4")]
+    pub template: Option<TemplateId>,
 }
 
 /// Record a short-lived credential before it is handed out.

@@ -31,7 +31,7 @@ mod workload;
 pub use catalog::{CatalogSet, FleetAdvance, FleetSet, WaveMember};
 pub use cluster::{
     ClusterAccess, ClusterChange, ClusterCreate, ClusterCredentials, ClusterDelete, ClusterHeal, ClusterReset, ClusterResize,
-    ClusterRestore, ClusterRotate, ClusterUpdate, ClusterUpgrade, ClustersDelete, HealthReport,
+    ClusterRestore, ClusterResync, ClusterRotate, ClusterUpdate, ClusterUpgrade, ClustersDelete, HealthReport,
 };
 pub use cluster_secrets::{CaExpiryWarning, Reencrypted, Rewrapped, SecretsReseal, SecretsRotate, SpecEncrypt};
 pub use container::{ContainerAct, ContainerCreate, ContainerSession, ContainerUpdate};
@@ -73,7 +73,7 @@ pub struct Proposal {
     /// The command.
     #[prost(
         oneof = "Command",
-        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238, 240, 241"
+        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238, 240, 241, 250"
     )]
     pub command: Option<Command>,
 }
@@ -340,4 +340,7 @@ pub enum Command {
     /// Record an interactive command in a container.
     #[prost(message, tag = "241")]
     ContainerSession(ContainerSession),
+    /// Bring a cluster's records in line with the cloud.
+    #[prost(message, tag = "250")]
+    ClusterResync(ClusterResync),
 }

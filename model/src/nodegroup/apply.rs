@@ -55,7 +55,7 @@ pub(crate) fn create(context: &mut Context<'_>, command: &NodeGroupCreate) -> Co
 }
 
 /// Refuses an invalid or duplicate group.
-fn validate(context: &Context<'_>, cluster: &Cluster, spec: &NodeGroup) -> Result<(), Abort> {
+pub(crate) fn validate(context: &Context<'_>, cluster: &Cluster, spec: &NodeGroup) -> Result<(), Abort> {
     if record::exists::<NodeGroup>(context.tables, spec.id.bytes())? {
         return refuse(Class::Conflict, "nodegroup-exists", Message::Exists { noun: "node group", id: spec.id.uuid() });
     }

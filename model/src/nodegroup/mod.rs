@@ -106,6 +106,9 @@ pub struct NodeGroup {
     /// The ID behind `flavor_id`.
     #[prost(string, optional, tag = "211")]
     pub resolved_flavor: Option<String>,
+    /// The serial in its nodes' names, if a [resync](crate::cluster::resync) has recreated its record under another.
+    #[prost(uint64, optional, tag = "250")]
+    pub former_serial: Option<u64>,
 }
 
 impl NodeGroup {

@@ -6,11 +6,13 @@ use crate::{
     idempotency::key,
     operation::{
         Failure, Kind, Operation, State,
+        blocked::{self, Blocked},
         end::{End, end},
         history, leftover,
     },
     record::{self, Index},
     tables::Fault,
+    version::Gate,
 };
 
 /// Ends overdue operations, and deletes expired idempotency keys and operations of deleted clusters. Handles at most `limit` of each, and
@@ -41,8 +43,22 @@ fn overdue(context: &Context<'_>, operation: &Operation) -> Result<End, Fault> {
         Some(trouble) => (trouble.failure(), format!(": {}", trouble.reason)),
         None => (Failure::Late, String::new()),
     };
+    let awaited = if context.is_open(Gate::TimeoutsKeepTheirCause) { awaited(context, operation)? } else { None };
+    let words = awaited.map_or(words, |awaited| format!(": {awaited}"));
     let reason = Some(format!("timed out after {seconds} s{words}"));
     // An at-most-once operation that was started may have run.
     let state = if operation.kind().at_most_once() && operation.open_step().is_some() { State::Unknown } else { State::Failed };
     Ok(End { state, failure, reason, ..End::default() })
+}
+
+fn awaited(context: &Context<'_>, operation: &Operation) -> Result<Option<String>, Fault> {
+    Ok(match blocked::held(context.tables, operation)? {
+        Some(Blocked::Full { group, down, .. }) => Some(format!(
+            "no batch could start, because nodes of {group} are not ready: {}; replace them first",
+            down[..down.len().min(3)].join(", ")
+        )),
+        Some(Blocked::Paused { .. }) => Some("it was paused".to_owned()),
+        Some(Blocked::Queued) => Some("it was queued behind another operation".to_owned()),
+        None => operation.open_step().and_then(|step| step.progress.clone()),
+    })
 }

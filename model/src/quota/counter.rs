@@ -69,6 +69,13 @@ pub(crate) fn charge(context: &mut Context<'_>, resource: Resource, project: &st
     Ok(())
 }
 
+/// Counts an object that exists already, whatever the limit.
+pub(crate) fn count(tables: &mut dyn Tables, resource: Resource, project: &str) -> Result<(), Fault> {
+    let counter = Counter::read(tables, resource, project)?;
+    record::replace(tables, None, &Counter { count: counter.count.saturating_add(1), ..counter });
+    Ok(())
+}
+
 /// [`charge`] for the project of the actor.
 pub(crate) fn charge_actor(context: &mut Context<'_>, resource: Resource) -> Result<(), Abort> {
     let project = context.actor.project_id.clone();

@@ -72,3 +72,46 @@ fn the_provisioners_secret_needs_the_current_data_key_and_is_reencrypted_with_th
     assert_eq!(contents.cluster_secrets.revision, revision, "a re-encryption that began earlier would lose the secret");
     assert!(contents.secrets().any(|(field, encrypted)| field == "provisioner" && encrypted.bytes == [9]));
 }
+
+#[test]
+fn a_resync_stores_rows_and_groups_together_or_not_at_all() {
+    use model::{
+        cluster::resync::Findings,
+        nodegroup::{self, NodeGroup},
+    };
+    let mut world = World::new();
+    let (_, epoch) = world.ready();
+    let groups = |world: &World| nodegroup::query::of_cluster(&world.tables, id(10)).unwrap();
+    let before = groups(&world);
+    let workers = NodeGroup { node_count: 7, ..before.iter().find(|group| group.role == "worker").unwrap().clone() };
+    let new = |number, name: &str| NodeGroup {
+        id: id(number),
+        name: name.to_owned(),
+        role: "worker".to_owned(),
+        former_serial: Some(50),
+        ..NodeGroup::default()
+    };
+    let resync = |epoch, revision, new: &[NodeGroup]| {
+        let (rows, groups) = (vec![change("head", Some(revision), Some("1"))], [std::slice::from_ref(&workers), new].concat());
+        Command::ClusterResync(ClusterResync {
+            id: id(10),
+            expected_revision: 0,
+            findings: Findings { epoch, rows, groups, ..Findings::default() },
+            template: None,
+        })
+    };
+    for refused in [
+        resync(epoch + 1, 0, &[]),
+        resync(epoch, 9, &[]),
+        resync(epoch, 0, &[new(90, "a"), new(91, "a")]),
+        resync(epoch, 0, &[new(90, "")]),
+    ] {
+        world.refused(refused);
+        assert_eq!((groups(&world), names(&world, "").len()), (before.clone(), 0));
+    }
+    world.done(resync(epoch, 0, &[new(90, "a")]));
+    let after = groups(&world);
+    assert!(after.iter().any(|group| group.node_count == 7) && after.iter().any(|group| group.name == "a" && group.serial > 50));
+    assert_eq!(names(&world, ""), ["head"]);
+    assert_eq!(model::cluster::query::by_id(&world.tables, id(10)).unwrap().unwrap().operation, None);
+}
