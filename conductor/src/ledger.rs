@@ -17,6 +17,9 @@ use tokio::time::Instant;
 
 use crate::{cluster::trust, tunnels::Tunnels};
 
+/// A restored log starts at the Unix time in microseconds, so it skips more indexes than this.
+const RESTORE_GAP: u64 = 1_000_000;
+
 /// The [`LedgerStore`] of a member.
 pub(crate) struct RaftLedger {
     pub(crate) handle: Handle,
@@ -61,6 +64,14 @@ impl LedgerStore for RaftLedger {
 
     async fn rows(&self, cluster: ClusterId, prefix: &str) -> Result<Vec<LedgerRow>, Error> {
         ledger::rows(&*self.view().await?, cluster, prefix).map_err(failed)
+    }
+
+    async fn row(&self, cluster: ClusterId, name: &str) -> Result<Option<LedgerRow>, Error> {
+        ledger::row(&*self.view().await?, cluster, name).map_err(failed)
+    }
+
+    fn may_span_restore(&self, earlier: u64, later: u64) -> bool {
+        raft::backup::is_after_restore(later) && later.saturating_sub(earlier) > RESTORE_GAP
     }
 
     async fn write(&self, cluster: ClusterId, epoch: u64, changes: Vec<RowChange>, secret: Option<Secret>) -> Result<u64, Error> {

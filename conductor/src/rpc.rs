@@ -75,6 +75,7 @@ impl CallHandler for PeerService {
             method::LOOK_CONTAINER => self.container_status(decode::<ObserveContainerRequest>(body)?.container).await.map(encode),
             method::LOOK_CLUSTER => self.cluster_status(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             method::OBSTACLES => self.obstacles(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
+            method::SURVEY => self.survey(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             method::JOIN => self.join(&decode(body)?).await.map(encode),
             method::TUNNEL_WRITE => self.tunnels.write(from, decode(body)?).await.map(|()| Bytes::new()),
             method::SESSION_INPUT => self.sessions.write(decode(body)?).await.map(|()| Bytes::new()),
@@ -238,6 +239,14 @@ impl PeerService {
         let call = self.shared.caller(id, worker.epoch, "show").makes(obstacles::find(&self.shared, &cluster_view.desired));
         let found = timeout(drivers::limit::LOOK, call).await.map_err(|_| timed_out())?.map_err(|error| to_refusal(&error))?;
         Ok(Obstacles { obstacles: found })
+    }
+
+    async fn survey(&self, id: ClusterId) -> Result<model::cluster::resync::Findings, Refused> {
+        let view = self.view().await?;
+        let (worker, desired) = (self.owned(&view, id)?, self.cluster_view(&view, id)?.desired);
+        drop(view);
+        let survey = async { self.shared.registry.provisioner(&desired)?.survey(worker.epoch, &desired).await };
+        self.shared.caller(id, worker.epoch, "show").makes(survey).await.map_err(|error| to_refusal(&error))
     }
 
     async fn join(&self, request: &JoinRequest) -> Result<JoinResponse, Refused> {

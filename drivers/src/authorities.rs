@@ -80,6 +80,15 @@ impl CertificateAuthorities {
         certificates.collect::<Vec<_>>().join("\n")
     }
 
+    /// Returns the certificate of the cluster's CA that currently signs; empty if it has none.
+    pub(crate) fn signer_certificate(&self) -> &str {
+        let current = self.cluster_secrets.iter().flat_map(|secrets| &secrets.authorities).find(|one| one.purpose() == Purpose::Cluster);
+        self.coming_certificate(Purpose::Cluster)
+            .filter(|_| self.rotated)
+            .or(current.map(|one| one.certificate.as_str()))
+            .unwrap_or_default()
+    }
+
     /// Decrypts the CA that currently signs.
     ///
     /// # Errors

@@ -20,6 +20,16 @@ pub trait LedgerStore: Send + Sync {
     /// Returns the rows whose names start with `prefix`. They include the writes of all earlier owners.
     async fn rows(&self, cluster: ClusterId, prefix: &str) -> Result<Vec<LedgerRow>, Error>;
 
+    /// Returns one row.
+    async fn row(&self, cluster: ClusterId, name: &str) -> Result<Option<LedgerRow>, Error> {
+        Ok(self.rows(cluster, name).await?.into_iter().find(|row| row.name == name))
+    }
+
+    /// Returns whether the members may have been restored from a backup between two epochs.
+    fn may_span_restore(&self, _earlier: u64, _later: u64) -> bool {
+        false
+    }
+
     /// Changes rows and, if given, replaces the provisioner's secret. Returns the rows' new revision. After an error, the changes may
     /// have been made or not.
     async fn write(&self, cluster: ClusterId, epoch: u64, changes: Vec<RowChange>, secret: Option<Secret>) -> Result<u64, Error>;

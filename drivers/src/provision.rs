@@ -26,12 +26,13 @@
 //! A provisioner yields an address. The cluster's COE determines which [`Engine`](crate::Engine) connects to it. The conductor decrypts the
 //! cluster's [`trust`](crate::trust) only for calls that pass it to the nodes.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 
 use model::{
-    cluster::obstacle::Obstacle,
+    cluster::{obstacle::Obstacle, resync::Findings},
+    id::OperationId,
     operation::Kind,
     peer::join::{JoinRequest, JoinResponse},
     snapshot::{Contents, Snapshot},
@@ -83,8 +84,8 @@ pub trait Provisioner: Send + Sync {
     /// Deletes the cluster, including its containers.
     async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error>;
 
-    /// Describes the user's data that a finished deletion has left in the backend. Timeout: [`limit::LOOK`](crate::limit::LOOK).
-    async fn kept(&self, _cluster: &DesiredCluster) -> Option<String> {
+    /// Describes the user's data that a finished operation has left in the backend. Timeout: [`limit::LOOK`](crate::limit::LOOK).
+    async fn kept(&self, _operation: OperationId, _cluster: &DesiredCluster) -> Option<String> {
         None
     }
 
@@ -93,10 +94,20 @@ pub trait Provisioner: Send + Sync {
         false
     }
 
-    /// Restores the settings of an idle cluster that were changed in the backend, and describes each result. It creates and deletes no
-    /// node, and a late call is harmless. The spec may lack its node groups. Timeout: [`limit::LOOK`](crate::limit::LOOK).
-    async fn repair(&self, _cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
+    /// Restores the settings of an idle cluster that were changed in the backend, and describes each result. It deletes no node that
+    /// has booted, and a late call is harmless. Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
+    async fn repair(&self, _epoch: u64, _cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
         Ok(Vec::new())
+    }
+
+    /// Returns the provisioner's part of the cluster's health, without a call to the backend. `epoch` is set in the owner's polls.
+    async fn condition(&self, _epoch: Option<u64>, _cluster: &DesiredCluster) -> Result<Option<Condition>, Error> {
+        Ok(None)
+    }
+
+    /// Compares the cluster's records with the backend, and changes neither. Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
+    async fn survey(&self, _epoch: u64, cluster: &DesiredCluster) -> Result<Findings, Error> {
+        unsupported(cluster, "resync a cluster")
     }
 
     /// Lists the states of the backend in which changes of the cluster would fail or do harm. There are none while a change is running.
@@ -149,9 +160,10 @@ pub trait Provisioner: Send + Sync {
         unsupported(cluster, "upgrade a cluster")
     }
 
-    /// The first half of a batch of a [change](model::cluster::change), whose target is `cluster`: adds the successors of these workers.
-    async fn add_successors(&self, _mark: &Mark, cluster: &DesiredCluster, _nodes: &[String]) -> Result<Progress<()>, Error> {
-        unsupported(cluster, "change a running cluster")
+    /// The first half of a batch of a [change](model::cluster::change), whose target is `cluster`, or of a master's replacement: adds
+    /// the successors of these workers, and as much of these masters' as can exist beside them.
+    async fn add_successors(&self, _mark: &Mark, _cluster: &DesiredCluster, _nodes: &[String]) -> Result<Progress<()>, Error> {
+        Ok(Progress::Done(()))
     }
 
     /// The second half: removes these workers, and replaces these masters, or removes them if there are too many.
@@ -234,6 +246,26 @@ pub trait Provisioner: Send + Sync {
 
 fn unsupported<T>(cluster: &DesiredCluster, what: &str) -> Result<T, Error> {
     Err(Error::Refused(format!("the driver {:?} cannot {what}", cluster.driver)))
+}
+
+/// The knowledge of a provisioner that keeps its own records of a cluster.
+#[derive(Clone, Debug, Default, Hash)]
+pub struct Condition {
+    /// Entries for the cluster's health. Each makes it unhealthy, unless its key starts with `warning.`.
+    pub findings: BTreeMap<String, String>,
+    /// Changes whenever the nodes may have.
+    pub revision: u64,
+    /// Whether [`Provisioner::repair`] has work that should not wait.
+    pub is_due: bool,
+    /// Whether the records may be older than the backend, so that they are no evidence for healing.
+    pub is_held: bool,
+}
+
+impl Condition {
+    /// Returns whether all findings are warnings.
+    pub fn is_healthy(&self) -> bool {
+        self.findings.keys().all(|key| key.starts_with("warning."))
+    }
 }
 
 /// The unfinished work of a provisioner.

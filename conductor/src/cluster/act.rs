@@ -54,7 +54,7 @@ async fn provision(shared: &Shared, (kind, job): (Kind, &Job), mark: &Mark, desi
                 Ok(to_effect(Progress::Working { poll_after: Duration::from_secs(1) }))
             }
             Progress::Done(()) if !deposit::delete_keys(shared, desired.id).await? => Ok(to_effect(SOON)),
-            Progress::Done(()) => Ok(Effect { reason: provisioner.kept(desired).await, ..Effect::default() }),
+            Progress::Done(()) => Ok(Effect { reason: provisioner.kept(mark.operation, desired).await, ..Effect::default() }),
             progress => Ok(to_effect(progress)),
         },
         Kind::ClusterCredentials if desired.trust.is_some() => Ok(to_effect(provisioner.install_trust(mark, desired).await?)),

@@ -2,12 +2,14 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use drivers::{DesiredCluster, Error, ObservedEngine, Provisioned, engine_id, limit, observed::ObservedNode, registry::CATALOG};
+use drivers::{
+    DesiredCluster, Error, ObservedEngine, Provisioned, engine_id, limit, observed::ObservedNode, provision::Condition, registry::CATALOG,
+};
 use model::{
     cluster::{Cluster, Health, Observed},
     command::Observation,
     driver::{Setting, Subject},
-    id::{ClusterId, NodeId},
+    id::{ClusterId, NodeId, OperationId},
     node::Node,
     operation::Leftover,
 };
@@ -100,7 +102,18 @@ async fn observe_endpoint(shared: &Shared, desired: &DesiredCluster, provisioned
     let seen = engine.look().await.map_err(|error| with_remedy(desired, provisioned, error))?;
     // The provisioner has just found the cluster on this member's engine.
     let backend_id = engine_id::join(&provisioned.backend_id, shared.registry.engine_id(&desired.driver).await?.as_deref());
-    Ok(to_records(desired.id, &Provisioned { backend_id, ..provisioned.clone() }, (seen, engine.drains()), kept))
+    let mut records = to_records(desired.id, &Provisioned { backend_id, ..provisioned.clone() }, (seen, engine.drains()), kept);
+    add_condition(&mut records.observed, shared.registry.provisioner(desired)?.condition(None, desired).await?.as_ref());
+    Ok(records)
+}
+
+/// Adds the provisioner's findings to the health.
+pub(crate) fn add_condition(observed: &mut Observed, condition: Option<&Condition>) {
+    let Some(condition) = condition else { return };
+    observed.health_reason.extend(condition.findings.clone());
+    if !condition.is_healthy() {
+        observed.set_health(Health::Unhealthy);
+    }
 }
 
 /// Adds the usual cause to the error of an API that has never responded: the members have no route to its address.
@@ -220,7 +233,7 @@ pub(crate) fn after_error(cluster: &Cluster, error: &Error, responded: bool) -> 
 }
 
 /// Builds a node's record. Its ID is derived from the cluster and the backend's ID, so every owner computes the same.
-fn record(cluster: ClusterId, seen: &ObservedNode) -> Node {
+pub(crate) fn record(cluster: ClusterId, seen: &ObservedNode) -> Node {
     Node {
         id: NodeId::new(Uuid::new_v5(&cluster.uuid(), seen.external_id.as_bytes())),
         cluster: Some(cluster),
@@ -235,8 +248,13 @@ fn record(cluster: ClusterId, seen: &ObservedNode) -> Node {
     }
 }
 
-/// Returns a note for a successful operation whose node count differs from the requested one.
-pub(crate) fn node_count_note(desired: &DesiredCluster, records: &ObservedCluster) -> Option<String> {
+/// Returns the reason of a successful operation, if its result differs from the request.
+pub(crate) async fn note(shared: &Shared, operation: OperationId, desired: &DesiredCluster, records: &ObservedCluster) -> Option<String> {
+    let kept = shared.registry.provisioner(desired).ok()?.kept(operation, desired).await;
+    node_count_note(desired, records).into_iter().chain(kept).reduce(|count, kept| format!("{count}; {kept}"))
+}
+
+fn node_count_note(desired: &DesiredCluster, records: &ObservedCluster) -> Option<String> {
     let asked = model::nodegroup::query::counts(&desired.groups).nodes;
     let grouped = records.nodes.iter().any(|node| node.group.is_some());
     let there = match grouped {

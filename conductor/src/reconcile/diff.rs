@@ -107,7 +107,7 @@ fn workload_diff(record: &Workload, seen: &[ObservedWorkload]) -> Option<Workloa
 
 fn cluster_diff(view: &SharedView, cluster: &Cluster, seen: &PollResult, observation: &mut Observation) -> Result<(), TaskError> {
     let before = cluster.observed.clone().unwrap_or_default();
-    let observed = match (&seen.engine, cluster_view::provisioned(cluster)) {
+    let mut observed = match (&seen.engine, seen.provisioned.clone().or_else(|| cluster_view::provisioned(cluster))) {
         (Ok(engine), Some(provisioned)) => {
             let nodes = node::query::of_cluster(&**view, cluster.id)?;
             let mut records = observe::to_records(cluster.id, &provisioned, (engine.clone(), seen.lists_all), machines(&nodes, seen));
@@ -115,22 +115,34 @@ fn cluster_diff(view: &SharedView, cluster: &Cluster, seen: &PollResult, observa
                 records.observed.health_reason.insert(brake::HEALTH_KEY.to_owned(), brake.to_string());
                 records.observed.set_health(Health::Unhealthy);
             }
-            let same = nodes.len() == records.nodes.len() && records.nodes.iter().all(|node| nodes.iter().any(|old| alike(old, node)));
-            if !same {
-                observation.nodes = records.nodes;
-                observation.nodes_seen = true;
-            }
+            node_diff(&nodes, records.nodes, observation);
             Some(records.observed)
         }
-        (Err(error), _) => observe::after_error(cluster, error, seen.connection.is_some() && !seen.timed_out()),
+        (Err(error), _) => {
+            // The request that brings the API back must name the master's present server. Nodes keep their last readiness.
+            if let Some(kept) = &seen.kept {
+                let nodes = node::query::of_cluster(&**view, cluster.id)?;
+                let was_down = |node: &Node| nodes.iter().any(|old| old.id == node.id && old.not_ready);
+                let records = kept.iter().map(|node| observe::record(cluster.id, node));
+                node_diff(&nodes, records.map(|node| Node { not_ready: node.not_ready || was_down(&node), ..node }).collect(), observation);
+            }
+            observe::after_error(cluster, error, seen.connection.is_some() && !seen.timed_out())
+        }
         (Ok(_), None) => None,
     };
+    observed.iter_mut().for_each(|observed| observe::add_condition(observed, seen.condition.as_ref()));
     observation.observed = observed.filter(|observed| {
         let health = if observed.health.is_none() { before.health } else { observed.health };
         let reason = if observed.health.is_none() { &before.health_reason } else { &observed.health_reason };
         cluster::Observed { at_ms: before.at_ms, health, health_reason: reason.clone(), ..observed.clone() } != before
     });
     Ok(())
+}
+
+fn node_diff(recorded: &[Node], seen: Vec<Node>, observation: &mut Observation) {
+    if recorded.len() != seen.len() || !seen.iter().all(|node| recorded.iter().any(|old| alike(old, node))) {
+        (observation.nodes, observation.nodes_seen) = (seen, true);
+    }
 }
 
 /// Returns the nodes in groups, from the provisioner if it was queried and otherwise from the records.

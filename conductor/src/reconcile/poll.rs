@@ -12,7 +12,9 @@ use std::{
     time::Duration,
 };
 
-use drivers::{DesiredCluster, Engine, Error, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload, Provisioned};
+use drivers::{
+    DesiredCluster, Engine, Error, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload, Provisioned, provision::Condition,
+};
 use model::{cluster::Health, id::ClusterId};
 use raft::Reading;
 use tokio::time::timeout;
@@ -38,6 +40,10 @@ pub(crate) struct PollResult {
     pub(super) is_partial: bool,
     /// The provisioner's nodes, if [`ClusterView::needs_node_status`].
     pub(super) kept: Option<Vec<ObservedNode>>,
+    /// The provisioner's part of the health.
+    pub(super) condition: Option<Condition>,
+    /// The provisioner's addresses, if its records have changed. `kept` is then set too, even if the engine is down.
+    pub(super) provisioned: Option<Provisioned>,
     /// The state before the poll. Records changed later are newer than the poll.
     pub(super) before: Reading,
 }
@@ -56,13 +62,15 @@ impl PollResult {
     /// Whether the engine is healthy and all nodes are ready.
     pub(crate) fn healthy(&self) -> bool {
         let ready = unready_nodes(self).is_none_or(|down| down.is_empty());
-        ready && self.engine.as_ref().is_ok_and(|engine| matches!(engine.health, None | Some(Health::Healthy)))
+        ready
+            && self.condition.as_ref().is_none_or(Condition::is_healthy)
+            && self.engine.as_ref().is_ok_and(|engine| matches!(engine.health, None | Some(Health::Healthy)))
     }
 
     /// Returns a hash of the engine's responses; `None` if it did not respond.
     pub(crate) fn digest(&self) -> Option<u64> {
         let mut hasher = DefaultHasher::new();
-        (self.engine.as_ref().ok()?, &self.containers, &self.workloads).hash(&mut hasher);
+        (self.engine.as_ref().ok()?, &self.containers, &self.workloads, &self.condition).hash(&mut hasher);
         Some(hasher.finish())
     }
 }
@@ -71,6 +79,13 @@ impl PollResult {
 pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: Option<u64>) -> Result<Option<PollResult>, TaskError> {
     let Some(provisioned) = cluster_view.provisioned() else { return Ok(None) };
     let before = shared.reading().await?;
+    let condition = match shared.registry.provisioner(&cluster_view.desired) {
+        Ok(provisioner) => provisioner.condition(epoch, &cluster_view.desired).await,
+        Err(_) => Ok(None),
+    };
+    let condition = condition.unwrap_or_else(|error| {
+        Some(Condition { findings: [("records".to_owned(), error.to_string())].into(), is_held: true, ..Condition::default() })
+    });
     let engine = match Box::pin(connect(shared, cluster_view, epoch, &provisioned)).await {
         Ok(engine) => engine,
         Err(error) => {
@@ -82,6 +97,8 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: Opti
                 workloads: None,
                 is_partial: true,
                 kept: None,
+                condition,
+                provisioned: None,
                 before,
             }));
         }
@@ -101,8 +118,19 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: Opti
         workloads,
         is_partial,
         kept,
+        condition,
+        provisioned: None,
         before,
     }))
+}
+
+/// Adds the nodes and addresses from the provisioner's own records.
+pub(crate) async fn refresh(shared: &Shared, cluster_view: &ClusterView, seen: &mut PollResult) {
+    let look = async { shared.registry.provisioner(&cluster_view.desired)?.look(&cluster_view.desired).await };
+    seen.provisioned = bounded(look).await.ok().flatten().filter(|found| found.api_address.is_some());
+    if seen.kept.is_none() {
+        seen.kept = provisioner_nodes(shared, cluster_view).await;
+    }
 }
 
 /// `None` if it was not requested.

@@ -59,6 +59,8 @@ pub(crate) struct Poller {
     inherited: bool,
     /// The replacement of a master during which the last poll saw all nodes and got the provisioner's answer.
     polled_for: Option<OperationId>,
+    /// The revision of the provisioner's records that the cluster's last agreed with.
+    agreed_revision: Option<u64>,
 }
 
 impl Poller {
@@ -78,6 +80,7 @@ impl Poller {
             watching: None,
             inherited: true,
             polled_for: None,
+            agreed_revision: None,
         }
     }
 
@@ -151,13 +154,17 @@ impl Poller {
         };
         self.watching = engine.and_then(|engine| self.watches.watch(engine));
         model::fault_point!("look::cluster::after", Err(raft::Error::Timeout.into()));
-        let Some(seen) = seen else { return Ok(false) };
+        let Some(mut seen) = seen else { return Ok(false) };
         if !self.schedule.accepts(seen.timed_out()) {
             return Ok(true);
         }
+        let is_idle = cluster_view.cluster.operation.is_none();
+        if is_idle && seen.condition.as_ref().is_some_and(|condition| Some(condition.revision) != self.agreed_revision) {
+            poll::refresh(&self.shared, cluster_view, &mut seen).await;
+        }
         self.compare(cluster_view, &seen, baseline, busy, healer).await?;
-        if busy.is_none() && cluster_view.cluster.operation.is_none() {
-            self.repairer.run(&self.shared, &cluster_view.desired, self.handle.epoch, seen.healthy()).await?;
+        if busy.is_none() && is_idle && self.repairer.run(&self.shared, &cluster_view.desired, self.handle.epoch, &seen).await? {
+            self.schedule.expedite();
         }
         Ok(true)
     }
@@ -186,9 +193,13 @@ impl Poller {
             model::cluster::query::by_id(&*view, self.cluster)?.map(Cow::Owned)
         };
         let Some(cluster) = cluster else { return Ok(()) };
-        healer.down = poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none());
+        let is_held = seen.condition.as_ref().is_some_and(|condition| condition.is_held);
+        healer.down = poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none() && !is_held);
         let changes = diff::between(&view, &cluster, self.handle.epoch, seen, &|subject| busy.is_some_and(|busy| busy(subject)))?;
         self.finish(if changes.is_some() { PollOutcome::Changed } else { unchanged });
+        if changes.is_none() && seen.provisioned.is_some() && seen.has_nodes() {
+            self.agreed_revision = seen.condition.as_ref().map(|condition| condition.revision);
+        }
         if let Some(changes) = changes {
             self.reports.submit(changes).await;
         } else if baseline.is_none() && !suspects && busy.is_none() && !cluster_view.needs_node_status() {

@@ -1,10 +1,12 @@
-//! Lets the provisioner of an idle cluster repair drift: once an hour, and sooner while the cluster is unhealthy.
+//! Lets the provisioner of an idle cluster repair drift: once an hour, and sooner while the cluster is unhealthy or the
+//! provisioner asks for it.
 
 use std::time::Duration;
 
 use drivers::DesiredCluster;
 use tokio::time::Instant;
 
+use super::{cluster_view::Scope, poll::PollResult};
 use crate::{error::TaskError, shared::Shared};
 
 /// A repair makes about ten calls to the cloud.
@@ -36,20 +38,31 @@ impl Repairer {
         is_due
     }
 
-    /// Follows a poll of a cluster without an open operation.
-    pub(crate) async fn run(&mut self, shared: &Shared, desired: &DesiredCluster, epoch: u64, is_healthy: bool) -> Result<(), TaskError> {
+    /// Follows a poll of a cluster without an open operation. Returns whether it has called the provisioner.
+    pub(crate) async fn run(
+        &mut self,
+        shared: &Shared,
+        desired: &DesiredCluster,
+        epoch: u64,
+        seen: &PollResult,
+    ) -> Result<bool, TaskError> {
         let Some(provisioner) = shared.registry.provisioner(desired).ok().filter(|provisioner| provisioner.repairs()) else {
-            return Ok(());
+            return Ok(false);
         };
-        let Some(hold) = shared.lease.hold(epoch) else { return Ok(()) };
-        if !self.take_turn(Instant::now(), is_healthy, || shared.rng.number()) {
-            return Ok(());
+        let Some(hold) = shared.lease.hold(epoch) else { return Ok(false) };
+        let is_due = seen.condition.as_ref().is_some_and(|condition| condition.is_due);
+        if !self.take_turn(Instant::now(), seen.healthy(), || shared.rng.number()) && !is_due {
+            return Ok(false);
         }
-        if shared.epoch_in(&shared.view().await?, desired.id)? != Some(epoch) {
+        let view = shared.view().await?;
+        if shared.epoch_in(&view, desired.id)? != Some(epoch) {
             return Err(TaskError::Stale);
         }
+        let whole = shared.cluster_view(&*view, desired.id, Scope::Spec)?.filter(|whole| whole.cluster.operation.is_none());
+        let Some(desired) = whole.as_ref().map(|whole| &whole.desired) else { return Ok(false) };
+        drop(view);
         let caller = shared.caller(desired.id, epoch, "repair");
-        match Box::pin(shared.lease.guard(hold, caller.makes(provisioner.repair(desired)))).await {
+        match Box::pin(shared.lease.guard(hold, caller.makes(provisioner.repair(epoch, desired)))).await {
             Ok(Ok(results)) => {
                 results.iter().for_each(|result| tracing::warn!(cluster = %desired.id, result, "checked the cloud for drift"))
             }
@@ -60,7 +73,7 @@ impl Repairer {
         if let Ok(Err(error)) = Box::pin(shared.lease.guard(hold, announce)).await {
             tracing::warn!(cluster = %desired.id, %error, "failed to tell a cluster where the members are");
         }
-        Ok(())
+        Ok(true)
     }
 }
 

@@ -363,7 +363,7 @@ impl Step {
         };
         match observed {
             Ok(observed) => {
-                end.reason = cluster::observe::node_count_note(desired, &observed);
+                end.reason = cluster::observe::note(&self.shared, self.operation.id, desired, &observed).await;
                 end.seen = Some(observed.observation(self.cluster, self.epoch));
                 end.ends = Some(State::Succeeded.into());
             }

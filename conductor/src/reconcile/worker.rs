@@ -528,11 +528,15 @@ impl Worker {
     /// Backs off, or fails the operation, when its backend cannot be reached.
     async fn on_unreachable(&mut self, operation: &Operation, error: &drivers::Error) -> Result<(), TaskError> {
         let times = self.pauses.get(&operation.id).map_or(0, |(_, times)| *times);
-        if error.is_final() || times >= self.shared.settings.attempts {
+        let pause = retry::pause(times + 1, error.retry_after(), &*self.shared.rng);
+        // This error is not recorded, so the deadline's own reason would lack it.
+        let left = Duration::from_millis(operation.deadline_ms.saturating_sub(self.shared.handle.now_ms()));
+        let is_last = operation.subject() == Subject::Cluster && operation.deadline_ms != 0 && left < pause + drivers::limit::LOOK;
+        if error.is_final() || times >= self.shared.settings.attempts || is_last {
             let details = EndDetails { reason: Some(error.to_string()), failure: error.failure(), seen: None };
             return self.end(operation, State::Failed, details).await;
         }
-        self.pause(operation.id, retry::pause(times + 1, error.retry_after(), &*self.shared.rng));
+        self.pause(operation.id, pause);
         self.handle.wake.notify_one();
         Ok(())
     }
@@ -546,7 +550,7 @@ impl Worker {
         let caller = self.shared.caller(self.cluster, self.handle.epoch, "finish").at(operation.id, "finish");
         match caller.makes(cluster::observe::cluster(&self.shared, &cluster_view.desired)).await {
             Ok(observed) => {
-                let reason = cluster::observe::node_count_note(&cluster_view.desired, &observed);
+                let reason = cluster::observe::note(&self.shared, operation.id, &cluster_view.desired, &observed).await;
                 let seen = observed.observation(self.cluster, self.handle.epoch);
                 self.end(operation, State::Succeeded, EndDetails { reason, seen: Some(seen), ..EndDetails::default() }).await?;
             }

@@ -391,7 +391,7 @@ impl Provisioner for ScriptedBackend {
     fn repairs(&self) -> bool {
         self.world(|world| world.repairs.is_some())
     }
-    async fn repair(&self, _: &DesiredCluster) -> Result<Vec<String>, Error> {
+    async fn repair(&self, _: u64, _: &DesiredCluster) -> Result<Vec<String>, Error> {
         self.world(|world| world.repairs = world.repairs.map(|count| count + 1));
         Ok(Vec::new())
     }

@@ -8,8 +8,8 @@ use model::nodegroup::{NodeGroup, Taint};
 use crate::error::Error;
 
 /// Magnum's labels for a node's group and role.
-const GROUP: &str = "magnum.openstack.org/nodegroup";
-const ROLE: &str = "magnum.openstack.org/role";
+pub(crate) const GROUP: &str = "magnum.openstack.org/nodegroup";
+pub(crate) const ROLE: &str = "magnum.openstack.org/role";
 
 /// Formats a group's node labels for the kubelet.
 pub(crate) fn labels(group: &NodeGroup) -> Result<String, Error> {
@@ -42,7 +42,7 @@ fn is_valid(key: &str, value: &str) -> bool {
     is_domain && is_valid_name(word) && (value.is_empty() || is_valid_name(value))
 }
 
-fn is_valid_name(text: &str) -> bool {
+pub(crate) fn is_valid_name(text: &str) -> bool {
     let ends = [text.bytes().next(), text.bytes().next_back()];
     text.len() <= 63
         && ends.into_iter().all(|end| end.is_some_and(|end| end.is_ascii_alphanumeric()))

@@ -51,7 +51,8 @@ impl Connector for KubernetesConnector {
         let address = provisioned.api_address.as_deref();
         let address = address.ok_or_else(|| Error::Broken("the address of the cluster's API is not known yet".to_owned()))?;
         let confined_to = (cluster.driver == ATTACH_DRIVER).then(|| namespace(cluster.id));
-        let engine = KubernetesEngine::new(self.client(address, cluster)?, cluster.id, confined_to);
+        let engine = KubernetesEngine::new(self.client(address, cluster)?, cluster.id, confined_to)
+            .checking_system(cluster.driver == crate::native::NAME);
         Ok(Arc::new(if self.allow_privileged { engine.allow_privileged() } else { engine }))
     }
 }

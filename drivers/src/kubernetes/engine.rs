@@ -24,7 +24,9 @@ use crate::{
         list::{fetch, find, list_all},
         object::{self, DEFAULT, text},
         observe::{self, NodeStatus},
-        output, pod_security, watch,
+        output, pod_security,
+        system::{self, System},
+        watch,
     },
     limit,
     mark::Mark,
@@ -46,12 +48,18 @@ pub struct KubernetesEngine {
     namespace_on_server: Option<String>,
     /// Whether manifests must pass [`pod_security`].
     enforce_pod_security: bool,
+    /// Whether kubeadm has installed the cluster, so that [`system`] applies.
+    checks_system: bool,
 }
 
 impl KubernetesEngine {
     /// Creates an engine. `namespace_on_server` confines the cluster to one namespace of a shared server.
     pub fn new(client: Arc<Client>, cluster: ClusterId, namespace_on_server: Option<String>) -> Self {
-        Self { client, cluster, enforce_pod_security: namespace_on_server.is_some(), namespace_on_server }
+        Self { client, cluster, enforce_pod_security: namespace_on_server.is_some(), namespace_on_server, checks_system: false }
+    }
+
+    pub(super) fn checking_system(self, checks_system: bool) -> Self {
+        Self { checks_system, ..self }
     }
 
     /// Turns off the pod security check that applies on a shared server.
@@ -100,9 +108,11 @@ impl KubernetesEngine {
         let version = fetch(&self.client, "/version", Fields::new(&[&["gitVersion"]])).await?;
         let addons = async { if self.namespace_on_server.is_none() { self.client.get(addons::PATH).await } else { Ok(None) } };
         let nodes = list_all(&self.client, NODES, observe::NODE, |node| Some(NodeStatus::read(node)));
+        let system = async { if self.checks_system { System::read(&self.client).await.map(Some) } else { Ok(None) } };
         // A request that is dropped would cost the connection, so a failure does not end the others.
-        let (readiness, nodes, addons) = tokio::join!(self.readiness(), nodes, addons);
+        let (readiness, nodes, addons, system) = tokio::join!(self.readiness(), nodes, addons, Box::pin(system));
         let mut observed = observe::engine(&version, &readiness?, &nodes?);
+        system?.iter().for_each(|system| system.add_health(&mut observed));
         if let Some(config_map) = addons? {
             addons::add_health(&mut observed, &config_map);
         }
@@ -111,7 +121,11 @@ impl KubernetesEngine {
 
     async fn report(&self) -> Result<NodeReport, CallError> {
         let api_problem = Some(self.readiness().await?).filter(|readiness| readiness != "ok").map(|text| observe::shortened(&text));
-        Ok(NodeReport { api_problem, nodes: list_all(&self.client, NODES, cordon::LISTED, |node| Some(cordon::engine_node(node))).await? })
+        let mut nodes = list_all(&self.client, NODES, cordon::LISTED, |node| Some(cordon::engine_node(node))).await?;
+        // No change may count on a master whose etcd is down.
+        let failed = if self.checks_system { system::failed_etcd(&self.client).await? } else { Vec::new() };
+        nodes.iter_mut().for_each(|node| node.ready &= !failed.contains(&node.name));
+        Ok(NodeReport { api_problem, nodes })
     }
 
     /// Returns the client for a change to nodes. Those of a shared server are not the cluster's.

@@ -1,6 +1,6 @@
 //! Calls the etcd of a kubeadm cluster, through its JSON gateway and a port that the API server forwards. Nodes need no agent for it.
 
-use std::{fmt::Display, sync::Arc};
+use std::{fmt::Display, net::SocketAddr, sync::Arc};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
@@ -22,6 +22,7 @@ use super::{Client, error::CallError};
 use crate::{access::Access, docker::transport, error::Error, limit};
 
 const CLIENT_PORT: u16 = 2379;
+const MAX_MEMBERS: usize = 32;
 /// The longest message. A snapshot comes in pieces of 32 KiB.
 const MAX_LINE: usize = 1 << 20;
 
@@ -47,7 +48,16 @@ pub(crate) struct Messages {
     body: Incoming,
     buffer: Vec<u8>,
     connection: Fuse<BoxFuture<'static, ()>>,
+    /// The member's certificate, in DER.
+    certificate: Vec<u8>,
     _forward: Forward,
+}
+
+/// One member's view of the others.
+pub(crate) struct Members {
+    pub(crate) addresses: Vec<String>,
+    /// Its own certificate, as PEM.
+    pub(crate) certificate: String,
 }
 
 fn failed(error: impl Display) -> Error {
@@ -73,15 +83,17 @@ impl Etcd<'_> {
                 Forward(pods.portforward(&pod, &[CLIENT_PORT]).await.map_err(|error| failed(Error::from(CallError::from(error))))?);
             let port = forward.0.take_stream(CLIENT_PORT).ok_or_else(|| failed("its port was not forwarded"))?;
             let stream = tls.connect(ServerName::try_from("localhost").map_err(failed)?, port).await.map_err(failed)?;
-            Ok::<_, Error>((forward, hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(failed)?))
+            let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(|der| der.to_vec()).unwrap_or_default();
+            Ok::<_, Error>((forward, certificate, hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(failed)?))
         };
-        let (forward, (mut sender, connection)) = timeout(limit::OPEN, connect).await.map_err(|_| failed("timed out connecting"))??;
+        let (forward, certificate, (mut sender, connection)) =
+            timeout(limit::OPEN, connect).await.map_err(|_| failed("timed out connecting"))??;
         // The body reports an error of the connection too.
         let mut connection = connection.map(drop).boxed().fuse();
         let request = http::Request::post(path).header(http::header::HOST, "localhost").body(Full::new(Bytes::from(request.to_string())));
         let response = driving(&mut connection, sender.send_request(request.map_err(failed)?)).await?.map_err(failed)?;
         let status = response.status();
-        let mut messages = Messages { body: response.into_body(), buffer: Vec::new(), connection, _forward: forward };
+        let mut messages = Messages { body: response.into_body(), buffer: Vec::new(), connection, certificate, _forward: forward };
         if status.is_success() {
             return Ok(messages);
         }
@@ -92,6 +104,15 @@ impl Etcd<'_> {
     /// Starts a snapshot, to be read with [`Messages::next_blob`].
     pub(crate) async fn snapshot(&self) -> Result<Messages, Error> {
         self.call("/v3/maintenance/snapshot", &json!({})).await
+    }
+
+    pub(crate) async fn members(&self) -> Result<Members, Error> {
+        let mut response = self.call("/v3/cluster/member/list", &json!({})).await?;
+        let list = response.next().await?.unwrap_or_default();
+        let address = |member: &Value| member["peerURLs"][0].as_str()?.strip_prefix("https://")?.parse::<SocketAddr>().ok();
+        let addresses = list["members"].as_array().ok_or_else(|| failed("it listed no members"))?.iter().filter_map(address);
+        let certificate = format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", STANDARD.encode(&response.certificate));
+        Ok(Members { addresses: addresses.take(MAX_MEMBERS).map(|address| address.ip().to_string()).collect(), certificate })
     }
 
     /// Removes the members at these addresses. etcd refuses if the others would have no quorum.

@@ -35,10 +35,11 @@ mod kubeadm;
 pub mod kubeconfig;
 pub(crate) mod list;
 pub(crate) mod object;
-mod observe;
+pub(crate) mod observe;
 mod output;
 pub(crate) mod pod_security;
 pub(crate) mod policy;
+mod system;
 mod transport;
 mod watch;
 

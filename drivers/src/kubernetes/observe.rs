@@ -79,7 +79,7 @@ pub(super) fn shortened(text: &str) -> String {
     text.chars().take(MAX_REASON).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
 }
 
-pub(super) fn node(node: &Value) -> ObservedNode {
+pub(crate) fn node(node: &Value) -> ObservedNode {
     let labels = node.pointer("/metadata/labels");
     let addresses = list(node, "/status/addresses");
     let address = addresses.iter().find(|address| text(address, "/type") == Some("InternalIP"));

@@ -10,19 +10,23 @@ use serde_json::{Value, json};
 use super::{
     Settings, describe,
     script::{self, ETCD_KEY},
-    state::State,
+    state::{Slot, State},
 };
 use crate::{
     access::{Access, Identity},
-    cloud::addresses,
+    cloud::{addresses, node_labels},
     desired::DesiredCluster,
     error::Error,
     kubernetes::{
         Client,
         client::{Payload, with_timeout},
-        etcd::{Etcd, Messages},
+        etcd::{Etcd, Members, Messages},
+        list::list_all,
+        observe,
     },
     limit,
+    observed::ObservedNode,
+    untrusted::select::Fields,
 };
 
 /// The lifetime of the owner's certificates.
@@ -94,8 +98,51 @@ impl<'a> Api<'a> {
         started
     }
 
+    pub(super) async fn check_readiness(&self) -> Result<(), Error> {
+        with_timeout(limit::LOOK, "tell whether it is ready", self.client.bytes(Method::GET, "/readyz", &Payload::Nothing)).await.map(drop)
+    }
+
+    pub(super) async fn nodes(&self) -> Result<Vec<KnownNode>, Error> {
+        const FIELDS: Fields = Fields::new(&[
+            &["metadata", "name", "labels", node_labels::GROUP, node_labels::ROLE, "spec", "providerID"],
+            &["status", "conditions", "type", "addresses", "address"],
+        ]);
+        with_timeout(limit::LOOK, "list the nodes", list_all(&self.client, "/api/v1/nodes?", FIELDS, |node| Some(KnownNode::of(node))))
+            .await
+    }
+
+    pub(super) async fn etcd_members(&self, master: String) -> Result<Members, Error> {
+        let etcd = Etcd { api: &self.client, master: &master, access: &self.etcd_access().await? };
+        with_timeout(limit::LOOK, "list etcd's members", async { Ok(etcd.members().await?) }).await
+    }
+
     /// Asks the etcd member of `master` to remove those at `addresses`.
     pub(super) async fn remove_etcd_members(&self, master: &str, addresses: &[String]) -> Result<(), Error> {
         Etcd { api: &self.client, master, access: &self.etcd_access().await? }.remove_members(addresses).await
+    }
+}
+
+/// A Node object.
+pub(super) struct KnownNode {
+    pub name: String,
+    pub address: Option<String>,
+    pub is_ready: bool,
+    /// Ends in the server's ID, if the cluster has a cloud controller.
+    pub provider: String,
+    pub group: Option<String>,
+    pub role: Option<String>,
+}
+
+impl KnownNode {
+    fn of(node: &Value) -> Self {
+        let ObservedNode { name, address, ready, .. } = observe::node(node);
+        let label = |key| node["metadata"]["labels"][key].as_str().filter(|text| node_labels::is_valid_name(text)).map(str::to_owned);
+        let provider = node["spec"]["providerID"].as_str().unwrap_or_default().to_owned();
+        Self { name, address, is_ready: ready, provider, group: label(node_labels::GROUP), role: label(node_labels::ROLE) }
+    }
+
+    /// A master's earlier server had the same name.
+    pub(super) fn is(&self, slot: &Slot) -> bool {
+        self.name == slot.name() && (!slot.is_master() || self.address == slot.addresses.fixed)
     }
 }

@@ -157,7 +157,7 @@ impl Capabilities for NativeCapabilities {
     }
 
     fn outdated(&self, before: Records<'_>, after: Records<'_>, rows: &[LedgerRow]) -> Result<Vec<Machine>, String> {
-        definition::outdated(&of_records(before), &of_records(after), &decode(rows)?).map_err(|error| error.to_string())
+        definition::outdated(&of_records(before), &of_records(after), &decode(rows)?.serving()).map_err(|error| error.to_string())
     }
 
     fn plan(
@@ -168,7 +168,9 @@ impl Capabilities for NativeCapabilities {
         rows: &[LedgerRow],
     ) -> Result<Option<Vec<ServerChange>>, String> {
         let image = operation.resolved_image.as_ref().unwrap_or(&after.template.image_id);
-        forecast::servers((&of_records(after), image), operation, snapshot, &decode(rows)?).map(Some).map_err(|error| error.to_string())
+        forecast::servers((&of_records(after), image), operation, snapshot, &decode(rows)?.serving())
+            .map(Some)
+            .map_err(|error| error.to_string())
     }
 
     fn check_master_replacement(&self, _subject: Subject<'_>) -> Result<(), String> {

@@ -50,13 +50,17 @@ const OF_MASTERS: [&str; 5] =
 
 /// Returns the definition of a group's new nodes.
 pub(super) fn of(desired: &DesiredCluster, group: &NodeGroup) -> String {
+    with_flavor(desired, group, resolve::flavor_of(desired, group))
+}
+
+pub(super) fn with_flavor(desired: &DesiredCluster, group: &NodeGroup, flavor: &str) -> String {
     let (own, is_master) = (resolve::labels_of(desired, group), group.name == DEFAULT_MASTER);
     let of_masters = |name: &str| is_master && (OF_MASTERS.contains(&name) || api_server::honours(&desired.spec.labels, name));
     let names = desired.spec.labels.keys().map(String::as_str).filter(|name| OF_CLUSTER.contains(name) || of_masters(name));
     let settings = names.map(|name| (name, get(&desired.spec.labels, name))).chain(OF_GROUP.map(|name| (name, get(own, name))));
     let taints = Vec::from_iter(group.node_taints.iter().map(|taint| (&taint.key, &taint.value, &taint.effect)));
     let settings = Vec::from_iter(settings.filter(|(_, value)| value.is_some()));
-    digest(&json!([resolve::flavor_of(desired, group), settings, group.node_labels, taints]).to_string()).chars().take(16).collect()
+    digest(&json!([flavor, settings, group.node_labels, taints]).to_string()).chars().take(16).collect()
 }
 
 fn fixed(subject: &str) -> Error {
@@ -112,6 +116,23 @@ fn check(before: &DesiredCluster, after: &DesiredCluster, state: &State) -> Resu
 
 fn has_other_image(desired: &DesiredCluster, group: &NodeGroup, slot: &Slot) -> bool {
     slot.machine.group == group.name && slot.machine.image != resolve::image_of(desired, group)
+}
+
+/// Names the first group whose nodes do not match the settings that users see.
+pub(super) fn divergence(desired: &DesiredCluster, state: &State) -> Option<String> {
+    desired.groups.iter().find_map(|group| {
+        let (nodes, wanted) =
+            (|| state.slots.values().map(Slot::serving).filter(|slot| slot.machine.group == group.name), of(desired, group));
+        let count = nodes().filter(|slot| slot.is_master() || !slot.has_failed()).count();
+        let difference = if nodes().any(|slot| has_other_image(desired, group, slot)) {
+            "nodes with the image of an unfinished upgrade; finish or undo it".to_owned()
+        } else if nodes().any(|slot| slot.machine.definition.as_ref().is_some_and(|own| *own != wanted)) {
+            "nodes with the settings of an unfinished change; repeat or undo it".to_owned()
+        } else {
+            (count != slots::size(group)).then(|| format!("{count} nodes instead of {}; resize it", slots::size(group)))?
+        };
+        Some(format!("{} has {difference}", group.name))
+    })
 }
 
 /// Checks a change, and returns the nodes that it replaces or removes, masters first.

@@ -12,7 +12,9 @@ use crate::{
 /// Returns `None` while the cluster has nothing in the cloud.
 pub(super) fn provisioned(desired: &DesiredCluster, state: &State) -> Option<Provisioned> {
     state.ledger.entries().find(|entry| entry.state != EntryState::Abandoned)?;
-    let addresses = |of_masters| state.slots.values().filter(|slot| slot.is_master() == of_masters).filter_map(Slot::address).collect();
+    let addresses = |of_masters| {
+        state.slots.values().map(Slot::serving).filter(|slot| slot.is_master() == of_masters).filter_map(Slot::address).collect()
+    };
     let host = state.endpoint().and_then(|endpoint| endpoint.floating.as_ref().or(endpoint.fixed.as_ref()));
     Some(Provisioned {
         backend_id: desired.id.to_string(),
@@ -43,7 +45,7 @@ pub(super) fn nodes(state: &State) -> Vec<ObservedNode> {
         ready: slot.boot == Boot::Up,
         ..ObservedNode::default()
     };
-    let mut nodes: Vec<_> = state.slots.values().map(node).collect();
+    let mut nodes: Vec<_> = state.slots.values().map(Slot::serving).map(node).collect();
     nodes.sort_by(|left, right| left.name.cmp(&right.name));
     nodes
 }
@@ -58,6 +60,7 @@ pub(super) fn inventory(state: &State) -> Inventory {
             EntryState::Created => "building",
             EntryState::Ready | EntryState::Borrowed => "ready",
             EntryState::Abandoned => "abandoned",
+            EntryState::Condemned if entry.is_held => "ready",
             EntryState::Condemned => "deleting",
         },
         is_borrowed: entry.state == EntryState::Borrowed,
@@ -76,6 +79,6 @@ pub(super) fn inventory(state: &State) -> Inventory {
     Inventory {
         resources: state.ledger.entries().map(resource).collect(),
         nodes: state.slots.values().map(node).collect(),
-        problems: state.head.problems.clone(),
+        problems: state.head.problems.iter().chain(state.head.kept.iter().map(|(_, sentence)| sentence)).cloned().collect(),
     }
 }

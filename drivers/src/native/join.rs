@@ -120,6 +120,6 @@ fn version(slot: &Slot, kubeadm: &str) -> Result<String, String> {
 fn is_due(state: &State, slot: &Slot) -> bool {
     let has_addresses = slot.addresses.fixed.is_some() && (!slot.machine.node.floating_ip || slot.addresses.floating.is_some());
     let waits_for = |earlier: &Slot| earlier.id < slot.id && (earlier.boot == Boot::Waiting || state.lacks_etcd());
-    let waits = if slot.is_master() { state.masters().any(waits_for) } else { state.restoring().is_some() };
+    let waits = if slot.is_master() { slot.hold().is_some() || state.masters().any(waits_for) } else { state.restoring().is_some() };
     has_addresses && slot.server.is_some() && state.endpoint().is_some() && !waits
 }

@@ -69,10 +69,11 @@ async fn admit(session: &Session, state: &State, config: &Config, range: &str) -
 impl Native {
     /// Admits the members to the cluster's load balancer, and tells its nodes where they are. Neither waits for the other's success.
     pub(super) async fn announce(&self, cluster: &DesiredCluster) -> Result<(), Error> {
-        let (state, session) = (owner::read(cluster).await?, self.session(&cluster.project_id)?);
+        let mut state = owner::read(cluster).await?;
+        let session = self.session_of(cluster, &mut state).await;
         let Some(config) = state.config.as_ref().filter(|_| state.head.initialized) else { return Ok(()) };
         let admitted = limit::with_timeout(limit::LOOK, "update the listener", async {
-            let admitted = admit(&session, &state, config, &self.settings.cloud.api_cidr).await;
+            let admitted = admit(&*session?, &state, config, &self.settings.cloud.api_cidr).await;
             admitted.map_err(|error| Error::from_openstack("failed to admit api_cidr to the load balancer", &error))
         });
         admitted.await.and(publish(&self.settings, &Api::new(&self.settings, cluster, &state).await?).await)

@@ -1,7 +1,7 @@
 //! The `openstack` provisioner: Kubernetes on servers that it creates in Nova itself, in the tenant's project.
 //!
 //! The cluster's [ledger](crate::ledger) holds all state (`state`): a *slot* for each intended node, an entry for each cloud resource, and
-//! the digests of the join tokens. A call (`step`) edits the slots, commits them, and lets the crate `infrastructure` make one pass over
+//! the digests of the join tokens. A call (`step`) `edit`s the slots, commits them, and lets the crate `infrastructure` make one pass over
 //! the resources that they imply (`spec`). It is repeated until every new node has booted or failed (`progress`).
 //!
 //! User data holds only a one-time token (`user_data`). The node redeems it at any member for its boot script (`join`, `script`,
@@ -11,28 +11,38 @@
 //! A change replaces the nodes whose `definition` differs from its target, and `forecast` predicts that for dry runs. Snapshots of etcd go
 //! through the cluster's API (`api`) to the operator's `store` (`snapshot`), and from there to a new first master on the join route.
 //!
+//! A master's server is given up only in `masters`, and `succession` has its states until the next one has booted. Between operations,
+//! `upkeep` repairs drift and stores the `health`. An `audit` holds a cluster whose records are older than the cloud, until a `resync`.
+//!
 //! # Invariants
 //! * Only the first master of a cluster in which no master has ever booted starts an empty etcd.
-//! * The port, floating IP and volume of an only master are deleted only with the cluster.
+//! * The port, floating IP and volume of an only master are deleted only with the cluster, or its volume by a restore.
 //! * A worker that has booted is removed only if the conductor names it, or its group has too many.
 //! * A node that has failed ends only the operations that wait for it.
 
 mod api;
 mod api_server;
+mod audit;
 mod caches;
 mod capabilities;
 mod definition;
 mod describe;
 mod downloads;
+mod edit;
 mod forecast;
+mod health;
 mod join;
 mod kubeadm;
+mod masters;
 mod members;
+mod overdue;
 mod owner;
 mod progress;
+mod region;
 mod resolve;
 mod restarts;
 mod restorable;
+mod resync;
 mod rotation;
 pub mod scaling;
 mod script;
@@ -43,14 +53,17 @@ mod spec;
 mod state;
 mod step;
 mod store;
+mod succession;
 mod trust;
+mod upkeep;
 mod user_data;
 
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use model::{
-    cluster::{master::MIN_MASTERS, upgrade::relabel},
+    cluster::{master::MIN_MASTERS, obstacle::Obstacle, resync::Findings, upgrade::relabel},
+    id::OperationId,
     operation::Kind,
     peer::join::{JoinRequest, JoinResponse},
     snapshot::{Contents, Snapshot},
@@ -59,15 +72,7 @@ use model::{
 use openstack::{HttpTransport, Limits, Rate, Session, Throttle, Transport, keystone, nova};
 use tokio::time::Instant;
 
-use self::{
-    api::Api,
-    caches::Caches,
-    owner::Owner,
-    progress::Verdict,
-    resolve::failed,
-    step::{Edit, Step},
-    store::Objects,
-};
+use self::{api::Api, caches::Caches, edit::Edit, owner::Owner, progress::Verdict, resolve::failed, step::Step, store::Objects};
 pub use self::{capabilities::NativeCapabilities, settings::Settings, store::Store};
 use crate::{
     caller::CallerTransport,
@@ -84,7 +89,7 @@ use crate::{
     limit::{self, with_timeout},
     mark::Mark,
     observed::{ObservedNode, Provisioned, TaggedResource},
-    provision::{Pending, Progress, Provisioner},
+    provision::{Condition, Pending, Progress, Provisioner},
     trust::Token,
 };
 
@@ -152,8 +157,7 @@ impl Native {
     }
 
     async fn edit(&self, mark: &Mark, cluster: &DesiredCluster, edit: Edit<'_>) -> Result<Progress<Provisioned>, Error> {
-        let session = self.session(&cluster.project_id)?;
-        let call = Box::pin(async { Step::begin(&session, &self.settings, mark, cluster).await?.run(edit, &self.caches).await });
+        let call = Box::pin(async { Step::load(self, mark.epoch, cluster).await?.run(mark, edit).await });
         Ok(match with_timeout(limit::PROVISION, "respond to one pass over the cluster's resources", call).await? {
             Progress::Done(state) => Progress::Done(require(describe::provisioned(cluster, &state))?),
             Progress::Working { poll_after } => Progress::Working { poll_after },
@@ -175,13 +179,31 @@ impl Native {
 
     /// Reads all parts of a snapshot once, so that no master is deleted for one that cannot be restored.
     async fn verify(&self, mark: &Mark, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<(), Error> {
-        if owner::read(cluster).await?.head.restore.is_some_and(|restore| restore.operation == mark.operation.to_string()) {
+        if owner::read(cluster).await?.head.operation == mark.operation.to_string() {
             return Ok(());
         }
         for part in 0..snapshot.contents.as_ref().map_or(0, |contents| contents.parts) {
             snapshot::read(self.objects()?, cluster, &store::prefix(snapshot, snapshot.attempts), part).await?;
         }
         Box::pin(restorable::check(&self.settings, cluster, snapshot)).await
+    }
+
+    /// A rotation would strand the nodes that the records lack. Without a sign of those, it does not wait for the cloud.
+    async fn prepare_rotation(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<(), Error> {
+        let (head, operation) = (owner::read(cluster).await?.head, mark.operation.to_string());
+        let is_suspect = head.is_suspect(cluster, mark.epoch);
+        if head.rotation.is_some_and(|rotation| rotation.operation == operation) && !is_suspect {
+            return Ok(());
+        }
+        let prepare = async {
+            let mut step = Step::load(self, mark.epoch, cluster).await?;
+            step.take_over(&operation).await?;
+            step.state.head.expect_change();
+            step.save().await
+        };
+        with_timeout(limit::CHANGE, "list the cluster's resources", Box::pin(prepare))
+            .await
+            .or_else(|error| if is_suspect || error.is_final() { Err(error) } else { Ok(()) })
     }
 
     /// Stores the public key of a new cluster's key pair, which only its creator can read.
@@ -250,35 +272,52 @@ impl Provisioner for Native {
     }
 
     async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
-        let session = self.session(&cluster.project_id)?;
-        let call = Box::pin(async { Step::begin(&session, &self.settings, mark, cluster).await?.delete(&self.caches).await });
+        let state = owner::read(cluster).await?;
+        // The load balancers of services may outlast the ledger's resources.
+        if state.ledger.is_empty() && !state.head.initialized {
+            return Ok(Progress::Done(()));
+        }
+        let call = Box::pin(async { Step::load(self, mark.epoch, cluster).await?.delete(mark).await });
         with_timeout(limit::PROVISION, "respond to one pass over the cluster's resources", call).await
     }
 
-    async fn kept(&self, cluster: &DesiredCluster) -> Option<String> {
-        let list = async {
-            let session = self.session(&cluster.project_id)?;
-            services::describe_volumes(&session, cluster.id).await.map_err(failed("Cinder's volumes"))
-        };
-        // A cluster that has never run has none, and its project may be out of reach.
-        owner::read(cluster).await.ok().filter(|state| state.head.initialized)?;
-        let listed = with_timeout(limit::LOOK, "list the volumes", list).await;
-        listed.unwrap_or_else(|error| Some(format!("any persistent volumes were kept, but cannot be named: {error}")))
+    async fn kept(&self, operation: OperationId, cluster: &DesiredCluster) -> Option<String> {
+        let (mut state, own) = (owner::read(cluster).await.ok()?, operation.to_string());
+        let kept = state.head.kept.iter().filter(|(operation, _)| *operation == own || state.config.is_none());
+        let mut parts = vec![progress::summary(kept.map(|(_, sentence)| sentence.clone()), "; ")];
+        // A cluster that has never run has no volumes, and its project may be out of reach.
+        if state.config.is_none() && state.head.initialized {
+            let list = async {
+                let session = self.session_of(cluster, &mut state).await?;
+                services::describe_volumes(&session, cluster.id).await.map_err(failed("Cinder's volumes"))
+            };
+            let listed = with_timeout(limit::LOOK, "list the volumes", list).await;
+            parts.extend(listed.unwrap_or_else(|error| Some(format!("any persistent volumes were kept, but cannot be named: {error}"))));
+        }
+        parts.into_iter().filter(|part| !part.is_empty()).reduce(|first, second| format!("{first}; {second}"))
     }
 
     fn repairs(&self) -> bool {
         true
     }
 
-    async fn repair(&self, cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
-        let (state, session, id) = (owner::read(cluster).await?, self.session(&cluster.project_id)?, cluster.id.to_string());
-        let Some(spec) = state.config.as_ref().map(|config| spec::of(&state, &config.admitting(&self.settings))) else {
-            return Ok(Vec::new());
-        };
-        let (reconciler, now_ms) = (infrastructure::Reconciler::new(&session, &id), cluster.ledger.store()?.now_ms());
-        let repair = Box::pin(async { Ok(reconciler.repair(&spec, &state.ledger, now_ms).await) });
-        let results = with_timeout(limit::LOOK, "respond to a check for drift", repair).await?.into_iter();
-        Ok(results.map(|result| result.map_or_else(|problem| problem.to_string(), |role| format!("repaired the {role}"))).collect())
+    async fn repair(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
+        let call = Box::pin(async { Step::load(self, epoch, cluster).await?.keep_up().await });
+        with_timeout(limit::PROVISION, "respond to a check for drift", call).await
+    }
+
+    async fn condition(&self, epoch: Option<u64>, cluster: &DesiredCluster) -> Result<Option<Condition>, Error> {
+        health::condition(epoch, cluster).await
+    }
+
+    async fn survey(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Findings, Error> {
+        let call = Box::pin(async { Box::pin(resync::survey(Step::load(self, epoch, cluster).await?)).await });
+        with_timeout(limit::PROVISION, "list the cluster's resources", call).await
+    }
+
+    async fn obstacles(&self, cluster: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
+        let head = cluster.ledger.store()?.row(cluster.id, state::HEAD).await?.as_ref().map(state::decode::<state::Head>).transpose()?;
+        Ok(Vec::from_iter(head.and_then(|head| head.hold(cluster)).map(|reason| Obstacle { reason, ..Obstacle::default() })))
     }
 
     async fn pending(&self, cluster: &DesiredCluster, kind: Kind) -> Result<Pending, Error> {
@@ -369,6 +408,7 @@ impl Provisioner for Native {
     }
 
     async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
+        Box::pin(self.prepare_rotation(mark, cluster)).await?;
         Box::pin(self.rotate_ca(mark, cluster)).await
     }
 

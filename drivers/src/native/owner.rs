@@ -18,6 +18,8 @@ use super::{
 };
 use crate::{desired::DesiredCluster, error::Error, ledger::LedgerStore};
 
+const MAX_KEPT: usize = 50;
+
 /// A cluster's records as last read or written.
 struct Stored {
     state: State,
@@ -68,25 +70,24 @@ impl<'a> Owner<'a> {
         self.stored().state.clone()
     }
 
+    /// Returns the changes that lead to `rows`.
+    pub(super) fn changes(&self, rows: &BTreeMap<String, Vec<u8>>) -> Vec<RowChange> {
+        let stored = self.stored();
+        let change =
+            |name: &String, value| RowChange { name: name.clone(), expected_revision: (name == HEAD).then_some(stored.revision), value };
+        let written = rows.iter().filter(|(name, value)| *name == HEAD || stored.rows.get(*name) != Some(*value));
+        let deleted = stored.rows.keys().filter(|name| !rows.contains_key(*name));
+        written.map(|(name, value)| change(name, Some(value.clone()))).chain(deleted.map(|name| change(name, None))).collect()
+    }
+
     /// Writes the rows that differ, unless an earlier call's write has arrived since they were read. Returns the state as written.
     pub(super) async fn save(&self, mut state: State, secret: Option<Secret>) -> Result<State, Error> {
         state.synchronize();
         let rows = state.encode()?;
-        let changes = {
-            let stored = self.stored();
-            if rows == stored.rows {
-                return Ok(state);
-            }
-            let change = |name: &String, value| RowChange {
-                name: name.clone(),
-                expected_revision: (name == HEAD).then_some(stored.revision),
-                value,
-            };
-            let written = rows.iter().filter(|(name, value)| *name == HEAD || stored.rows.get(*name) != Some(*value));
-            let deleted = stored.rows.keys().filter(|name| !rows.contains_key(*name));
-            written.map(|(name, value)| change(name, Some(value.clone()))).chain(deleted.map(|name| change(name, None))).collect()
-        };
-        let revision = self.store.write(self.cluster, self.epoch, changes, secret).await?;
+        if rows == self.stored().rows {
+            return Ok(state);
+        }
+        let revision = self.store.write(self.cluster, self.epoch, self.changes(&rows), secret).await?;
         let mut stored = self.stored();
         (stored.state, stored.rows, stored.revision) = (state.clone(), rows, revision);
         Ok(state)
@@ -119,6 +120,10 @@ impl infrastructure::Owner for Owner<'_> {
         let (mut state, now_ms) = (self.state(), self.store.now_ms());
         state.change(now_ms, &changes)?;
         for change in changes {
+            if let Change::Keep(_, sentence) = &change {
+                state.head.kept.insert(0, (state.head.operation.clone(), sentence.clone()));
+                state.head.kept.truncate(MAX_KEPT);
+            }
             let Change::Intend { serial, role: Role::Server(node), .. } = change else { continue };
             let secret = Secret::password().map_err(|error| Error::Broken(error.to_string()))?;
             let token = Token { node, serial, issued_ms: now_ms, claim: None, boot: Boot::Waiting, writes: 0, heartbeat: None };

@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use infrastructure::{Problem, Report, Role, Stage, State as EntryState, spec::NodeId};
+use infrastructure::{Entry, Kind, Problem, Report, Role, Stage, gate::Overlap, spec::NodeId};
 
 use super::state::{Boot, Slot, State, Token};
 
-/// A removed node whose deletion began this long before an operation does not hold that operation up.
+/// After this time, a deletion holds up only the operation that has asked for it, and only if it is that of a server.
 const STUCK_AFTER_MS: u64 = 600_000;
 /// Three heartbeats. A node that has redeemed its token may be silent this long, however short the boot timeout is.
 const MIN_SILENCE_MS: u64 = 180_000;
@@ -30,8 +30,8 @@ pub(super) fn summary(items: impl Iterator<Item = String>, separator: &str) -> S
 }
 
 impl State {
-    pub(super) fn record(&mut self, report: &Report, now_ms: u64) {
-        let pending: Vec<_> = report.pending.iter().filter(|role| !self.is_stuck(role)).collect();
+    pub(super) fn record(&mut self, report: &Report, needs_all: bool, now_ms: u64) {
+        let pending: Vec<_> = report.pending.iter().filter(|role| needs_all || self.needs(role, now_ms)).collect();
         let head = &mut self.head;
         head.settled_ms = pending.is_empty().then_some(now_ms);
         head.pending = summary(pending.iter().map(ToString::to_string), ", ");
@@ -49,18 +49,28 @@ impl State {
         }
     }
 
-    fn is_stuck(&self, role: &Role) -> bool {
-        let is_old = |changed_ms: u64| changed_ms.saturating_add(STUCK_AFTER_MS) < self.head.operation_ms;
-        self.config.is_some()
-            && role.node().is_some_and(|node| !self.slots.contains_key(node))
-            && self.ledger.entries().any(|entry| entry.role == *role && entry.state == EntryState::Condemned && is_old(entry.changed_ms))
+    /// Whether the operation depends on a role. Upkeep finishes the others.
+    fn needs(&self, role: &Role, now_ms: u64) -> bool {
+        let is_awaited = |slot: &Slot| slot.boot == Boot::Waiting && slot.operation == self.head.operation;
+        let is_being_deleted = |entry: &Entry| {
+            let is_own_server = role.kind() == Kind::Server && entry.changed_ms >= self.head.operation_ms;
+            entry.is_leaving() && entry.role == *role && (is_own_server || now_ms < entry.changed_ms.saturating_add(STUCK_AFTER_MS))
+        };
+        match (role, role.node()) {
+            (Role::Balancer | Role::BalancerAddress, _) => {
+                self.masters().any(|slot| slot.operation == self.head.operation && !slot.has_failed() && !self.is_permanent(slot))
+            }
+            (_, Some(node)) => self.slots.get(node).is_some_and(is_awaited) || self.ledger.entries().any(is_being_deleted),
+            (_, None) => true,
+        }
     }
 
     /// After a settled pass, a node that still lacks a resource will not get it.
     fn fail_blocked_nodes(&mut self, problems: &[Problem]) {
         let has_endpoint = self.endpoint().is_some();
         for slot in self.slots.values_mut().filter(|slot| slot.boot == Boot::Waiting) {
-            if !has_endpoint || slot.stage != Stage::Running || (slot.machine.node.floating_ip && slot.addresses.floating.is_none()) {
+            let is_built = slot.stage == Stage::Running && (!slot.machine.node.floating_ip || slot.addresses.floating.is_some());
+            if !has_endpoint || !(is_built || (slot.hold() == Some(Overlap::Port) && slot.addresses.fixed.is_some())) {
                 slot.boot = Boot::Failed(cause(&slot.id, problems));
             }
         }
@@ -95,8 +105,20 @@ impl State {
         steps.filter(|(_, step)| !step.is_empty()).map(|(node, step)| (node, format!("waiting for {step}"))).collect()
     }
 
-    /// A failed node ends the operation only after the others have finished, unless it is the first master.
     pub(super) fn verdict(&self) -> Verdict {
+        match (self.head.objection.clone().map_or_else(|| self.judge_nodes(), Verdict::Working), &self.head.abort) {
+            (Verdict::Failed(cause), None) if self.masters().any(|slot| slot.hold().is_some()) => {
+                Verdict::Failed(format!("{cause}; the present server keeps running"))
+            }
+            (verdict, None) => verdict,
+            (Verdict::Working(now), Some(cause)) => Verdict::Working(format!("going back after a failure ({cause}); {now}")),
+            (Verdict::Failed(again), Some(cause)) => Verdict::Failed(format!("{cause}; going back has failed too: {again}")),
+            (Verdict::Done, Some(cause)) => Verdict::Failed(format!("{cause}; the master is back with its earlier settings")),
+        }
+    }
+
+    /// A failed node ends the operation only after the others have finished, unless it is the first master.
+    fn judge_nodes(&self) -> Verdict {
         let own = || self.slots.values().filter(|slot| slot.operation == self.head.operation);
         if self.head.settled_ms.is_none() {
             let problems = summary(self.head.problems.iter().cloned(), "; ");
@@ -106,7 +128,7 @@ impl State {
         let is_hopeless = self.lacks_etcd() && self.masters().next().is_some_and(Slot::has_failed);
         let steps = self.steps();
         let describe = |slot: &Slot| steps.get(&slot.id).map_or_else(|| slot.name(), |step| format!("{} ({step})", slot.name()));
-        let waiting = summary(own().filter(|slot| slot.boot == Boot::Waiting).map(describe), ", ");
+        let waiting = summary(own().filter(|slot| slot.boot == Boot::Waiting && !self.is_prepared(slot)).map(describe), ", ");
         if !waiting.is_empty() && !is_hopeless {
             return Verdict::Working(format!("waiting for nodes to boot: {waiting}"));
         }

@@ -39,7 +39,7 @@ pub(super) fn failed(subject: &str) -> impl Fn(openstack::Error) -> Error + '_ {
     }
 }
 
-fn only(kind: &str, ident: &str, ids: impl IntoIterator<Item = String>) -> Result<String, Error> {
+fn only<T: Clone>(kind: &str, ident: &str, ids: impl IntoIterator<Item = T>) -> Result<T, Error> {
     match Vec::from_iter(ids).as_slice() {
         [id] => Ok(id.clone()),
         [] => Err(Error::Refused(format!("the {kind} {ident:?} does not exist"))),
@@ -168,8 +168,16 @@ pub(super) fn image_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) ->
     group.image_id.as_deref().unwrap_or(&desired.template.image_id)
 }
 
-async fn image_id(session: &Session, ident: &str) -> Result<String, Error> {
-    only("image", ident, glance::images(session, ident).await.map_err(failed("the image"))?.into_iter().map(|image| image.id))
+/// Makes the checks of Nova's `_validate_flavor_image`, which would come too late for a master that has been deleted.
+fn check_fit(flavor: &nova::Flavor, image: &glance::Image, node: &Node) -> Result<(), Error> {
+    let (name, disk_gb) = (&flavor.name, node.boot_volume.as_ref().map_or(flavor.disk, |volume| volume.size_gb));
+    let reasons = [
+        flavor.is_disabled.then(|| format!("the flavor {name} is disabled")),
+        image.status.as_ref().filter(|status| *status != "active").map(|status| format!("the image {} is {status}", image.id)),
+        image.min_ram.filter(|min| *min > flavor.ram).map(|min| format!("the image needs {min} MiB of memory, which {name} lacks")),
+        image.min_disk.filter(|min| (1..*min).contains(&disk_gb)).map(|min| format!("the image needs a disk of {min} GiB, not {disk_gb}")),
+    ];
+    reasons.into_iter().flatten().next().map_or(Ok(()), |reason| Err(Error::Refused(reason)))
 }
 
 /// The default groups use the cluster's labels, flavors and volume size.
@@ -192,10 +200,12 @@ pub(super) async fn machine(
     image: &str,
 ) -> Result<Machine, Error> {
     let (mut machine, ident) = (draft(&config.volume_zones, desired, group, image)?, flavor_of(desired, group));
-    let (flavor, image_id) = tokio::join!(nova::any_flavor(session, ident), image_id(session, image));
+    let (flavor, images) = tokio::join!(nova::any_flavor(session, ident), glance::images(session, image));
     let missing = || Error::Refused(format!("the flavor {ident:?} of the node group {} does not exist", group.name));
     let flavor = flavor.map_err(failed("the flavor"))?.ok_or_else(missing)?;
-    (machine.node.flavor, machine.node.image) = (Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram }, image_id?);
+    let image = only("image", image, images.map_err(failed("the image"))?)?;
+    check_fit(&flavor, &image, &machine.node)?;
+    (machine.node.flavor, machine.node.image) = (Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram }, image.id);
     Ok(machine)
 }
 

@@ -287,3 +287,12 @@ async fn render(
     let replace = |(name, text): (&str, String)| format!("replace {name} <<'END'\n{}\nEND\n", text.trim_end());
     Ok(Some([("phase", phase)].into_iter().chain(files).map(replace).chain([commands.to_owned()]).collect()))
 }
+
+impl state::Head {
+    /// Describes a rotation that has ended after the nodes began to drop the CA that is still recorded.
+    pub(super) fn unfinished_rotation(&self, desired: &DesiredCluster) -> Option<String> {
+        let rotation = self.rotation.as_ref().filter(|rotation| rotation.is_switching)?;
+        let is_recorded = rotation.ca == fingerprint(desired.authorities.signer_certificate());
+        (!is_recorded).then(|| "a rotation has stopped halfway; rotate the CA again".to_owned())
+    }
+}

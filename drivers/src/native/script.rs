@@ -109,8 +109,7 @@ pub(super) fn credentials(signer: &CertificateAuthority, slot: &Slot, now_ms: u6
 fn settings(state: &State, slot: &Slot) -> Result<Vec<(&'static str, String)>, Error> {
     let config = state.require_config()?;
     let masters: Vec<_> = state.masters().filter_map(|master| master.addresses.fixed.clone()).collect();
-    // Neutron may have given a predecessor's address to another master.
-    let predecessors: Vec<_> = slot.predecessors.iter().filter(|address| !masters.contains(address)).cloned().collect();
+    let predecessors = Vec::from_iter(state.stale_members(slot));
     let start = match (state.head.initialized, state.is_permanent(slot)) {
         (false, _) => "init",
         (true, _) if state.restoring().is_some() => "snapshot",

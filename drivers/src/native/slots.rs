@@ -2,7 +2,6 @@
 
 use infrastructure::{Addresses, Change, Stage, spec::NodeId};
 use model::{
-    cluster::master::MIN_MASTERS,
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup},
     operation::Machine as Reference,
 };
@@ -15,7 +14,7 @@ pub(super) fn prefix(group: &NodeGroup) -> String {
     match group.name.as_str() {
         DEFAULT_MASTER => MASTERS.to_owned(),
         DEFAULT_WORKER => "minion".to_owned(),
-        _ => format!("minion-{}", group.serial),
+        _ => format!("minion-{}", group.former_serial.unwrap_or(group.serial)),
     }
 }
 
@@ -30,6 +29,24 @@ pub(super) fn size(group: &NodeGroup) -> usize {
 }
 
 impl Slot {
+    pub(super) fn new(id: NodeId, machine: Machine, operation: String) -> Self {
+        Self {
+            id,
+            machine,
+            operation,
+            boot: Boot::Waiting,
+            stage: Stage::Preparing,
+            running_ms: None,
+            server: None,
+            port: None,
+            volume: None,
+            addresses: Addresses::default(),
+            predecessors: Vec::new(),
+            claim: None,
+            former: None,
+        }
+    }
+
     /// The ID by which the conductor names the node: its server's, or else its index.
     pub(super) fn external_id(&self) -> String {
         self.server.clone().unwrap_or_else(|| Reference::unobserved(&self.machine.group, self.id.index).external_id)
@@ -49,6 +66,8 @@ impl State {
             return Ok(());
         }
         (self.head.operation, self.head.operation_ms, self.head.settled_ms) = (operation.to_owned(), now_ms, None);
+        self.head.abort = None;
+        self.head.expect_change();
         // Workers may have joined a first master that is about to be replaced by an empty one.
         let starts_over = !self.head.initialized && self.masters().any(Slot::has_failed);
         self.slots.retain(|_, slot| slot.is_master() || !(slot.has_failed() || starts_over));
@@ -70,21 +89,7 @@ impl State {
         let next = self.head.next_index.entry(prefix.to_owned()).or_default();
         let id = NodeId { group: prefix.to_owned(), index: std::mem::replace(next, next.saturating_add(1)) };
         machine.node.name = format!("{cluster}-{id}");
-        let slot = Slot {
-            id: id.clone(),
-            machine,
-            operation: self.head.operation.clone(),
-            boot: Boot::Waiting,
-            stage: Stage::Preparing,
-            running_ms: None,
-            server: None,
-            port: None,
-            volume: None,
-            addresses: Addresses::default(),
-            predecessors: Vec::new(),
-            claim: None,
-        };
-        self.slots.insert(id, slot);
+        self.slots.insert(id.clone(), Slot::new(id, machine, self.head.operation.clone()));
         self.head.settled_ms = None;
     }
 
@@ -117,27 +122,6 @@ impl State {
     pub(super) fn remove_master(&mut self, id: &NodeId) {
         self.slots.remove(id);
         self.head.settled_ms = None;
-    }
-
-    /// Fails if a new server for this master could not get the cluster's state.
-    pub(super) fn check_restart(&self, slot: &Slot) -> Result<(), Error> {
-        let has_peers = self.masters().count() >= MIN_MASTERS as usize;
-        if self.lacks_etcd() || has_peers || slot.boot != Boot::Up || (self.is_permanent(slot) && slot.volume.is_some()) {
-            return Ok(());
-        }
-        let remedy = format!("that needs {MIN_MASTERS} masters, or one with a volume for etcd");
-        Err(Error::Refused(format!("cannot replace the server of {} without losing the cluster's state: {remedy}", slot.name())))
-    }
-
-    /// Gives a master a new server of this definition.
-    pub(super) fn restart(&mut self, id: &NodeId, machine: Machine, now_ms: u64) -> Result<(), Error> {
-        let is_permanent = self.slots.get(id).is_some_and(|slot| self.is_permanent(slot));
-        self.change(now_ms, &self.ledger.retire(id, is_permanent))?;
-        if let Some(slot) = self.slots.get_mut(id) {
-            (slot.machine, slot.operation, slot.boot) = (machine, self.head.operation.clone(), Boot::Waiting);
-        }
-        self.head.settled_ms = None;
-        Ok(())
     }
 }
 

@@ -1,11 +1,12 @@
 //! Derives the cloud resources that a cluster should have from its records.
 
 use infrastructure::{
-    Spec,
+    Kind, Role, Spec,
+    gate::Overlap,
     spec::{Node, Rule, Source, Tier},
 };
 
-use super::state::{Config, Slot, State};
+use super::state::{Boot, Config, Slot, State};
 
 const ANYWHERE: &str = "0.0.0.0/0";
 const NODE_PORTS: (u16, u16) = (30_000, 32_767);
@@ -19,9 +20,22 @@ pub(super) fn of(state: &State, config: &Config) -> Spec {
         network: config.network.clone(),
         rules: rules(config),
         balancer: config.balancer.clone(),
+        balancer_address: state.head.balancer.fixed.clone().filter(|_| state.head.initialized),
+        paused: state.slots.values().flat_map(paused).collect(),
         server_groups: state.slots.values().filter_map(|slot| Some((slot.id.group.clone(), slot.machine.policy.clone()?))).collect(),
         nodes: state.slots.values().map(node).collect(),
     }
+}
+
+fn paused(slot: &Slot) -> impl Iterator<Item = Role> {
+    let is_paused = |role: &Role| slot.has_failed() || (slot.hold() == Some(Overlap::Port) && role.kind() != Kind::Port);
+    Role::of_node(&slot.id).into_iter().filter(is_paused)
+}
+
+/// Without an operation, only the nodes that have a server or have lost one to a replacement are completed.
+pub(super) fn paused_while_idle(state: &State) -> impl Iterator<Item = Role> {
+    let has_begun = |slot: &Slot| slot.former.is_some() || state.ledger.live(&Role::Server(slot.id.clone())).is_some();
+    state.slots.values().filter(move |slot| slot.boot != Boot::Waiting || !has_begun(slot)).flat_map(|slot| Role::of_node(&slot.id))
 }
 
 /// Workers never reach etcd.

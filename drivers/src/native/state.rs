@@ -11,7 +11,7 @@ use infrastructure::{
 use model::ledger::{LedgerRow, TOKEN_PREFIX, TUNNEL};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::api_server::ApiServer;
+use super::{api_server::ApiServer, audit::Audit, succession::Former, upkeep::Upkeep};
 use crate::{
     cloud::{addons::Plan, kubeadm::Options},
     error::Error,
@@ -59,6 +59,28 @@ pub(super) struct Head {
     /// The last restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Restore>,
+    /// The reason why the gate lets the operation wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub objection: Option<String>,
+    /// The failure after which the operation only takes its masters back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub abort: Option<String>,
+    /// The region of all resources.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit: Option<Audit>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upkeep: Option<Upkeep>,
+    /// The entries that upkeep adds to the cluster's health.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub findings: BTreeMap<String, String>,
+    /// The addresses of etcd's members that belong to no master.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stale_members: Vec<String>,
+    /// The last resources that were left to the user instead of being deleted, each as a sentence after its operation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<(String, String)>,
 }
 
 /// A restore of the cluster's state.
@@ -70,6 +92,9 @@ pub(super) struct Restore {
     pub parts: u32,
     /// Whether the first master has yet to start from the snapshot.
     pub is_pending: bool,
+    /// Whether the workers that the snapshot lacks have yet to be replaced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_stale_workers: bool,
 }
 
 /// The properties of a group's servers that decide which pods fit.
@@ -202,6 +227,9 @@ pub(super) struct Slot {
     /// The digest of the secret with which the node has booted. It is the node's token during a CA rotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<String>,
+    /// Set from the start of a master's replacement until its new server has booted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former: Option<Box<Former>>,
 }
 
 impl Slot {
@@ -335,14 +363,15 @@ impl State {
                 slot.boot = token.boot.clone();
             }
             if slot.boot == Boot::Up {
-                slot.predecessors.clear();
                 slot.claim.clone_from(&token.claim);
-                head.initialized |= slot.is_master();
-                head.restore.iter_mut().for_each(|restore| restore.is_pending &= !slot.is_master());
             }
             slot.boot != Boot::Up
         });
-        followers.retain(|claim, follower| slots.get(&follower.node).is_some_and(|slot| slot.claim.as_ref() == Some(claim)));
+        for slot in slots.values_mut().filter(|slot| slot.is_master() && slot.boot == Boot::Up && slot.hold().is_none()) {
+            (slot.predecessors, slot.former, head.initialized) = (Vec::new(), None, true);
+            head.restore.iter_mut().for_each(|restore| restore.is_pending = false);
+        }
+        followers.retain(|claim, follower| slots.get(&follower.node).is_some_and(|slot| slot.serving().claim.as_ref() == Some(claim)));
     }
 
     pub(super) fn masters(&self) -> impl Iterator<Item = &Slot> {

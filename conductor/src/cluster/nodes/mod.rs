@@ -118,8 +118,13 @@ impl<'a> NodeChange<'a> {
                 if let Err(error) = self.back_up().await {
                     tracing::warn!(cluster = %desired.id, %error, "replacing a master without a snapshot");
                 }
+                self.until_done(|| provisioner.add_successors(mark, desired, std::slice::from_ref(&machine.external_id))).await?;
+                self.drain(&leaving).await?;
+                // Another master may have failed meanwhile.
+                self.await_masters(&listed, &job.batch).await?;
+            } else {
+                self.drain(&leaving).await?;
             }
-            self.drain(&leaving).await?;
         }
         self.until_done(|| provisioner.replace_node(mark, desired, &machine.external_id)).await?;
         let listed = self.list().await?;

@@ -40,7 +40,9 @@ pub(crate) struct Cloud {
 
 impl Cloud {
     pub(crate) fn registry(&self) -> Registry {
-        Registry::standard(&registry::Settings { openstack: Some(fake::settings(&self.backend)), ..Default::default() }).unwrap()
+        Registry::standard(&registry::Settings { openstack: Some(fake::settings(&self.backend)), ..Default::default() })
+            .unwrap()
+            .with_dialer(Arc::new(fake::NoRoute))
     }
 
     /// Takes the servers that the cloud has deleted out of a fleet.

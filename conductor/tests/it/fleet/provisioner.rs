@@ -74,7 +74,7 @@ impl Provisioner for FleetProvisioner {
     fn coes(&self) -> &[&'static str] {
         &["kubernetes", "swarm"]
     }
-    async fn kept(&self, _: &DesiredCluster) -> Option<String> {
+    async fn kept(&self, _: model::id::OperationId, _: &DesiredCluster) -> Option<String> {
         self.backend.world(|world| world.kept.clone())
     }
     /// Tagged resources are listed by the wrapped provisioner.

@@ -50,3 +50,13 @@ pub(crate) fn request(server: &Value) -> JoinRequest {
     let (cluster, claim) = (Uuid::try_parse(cluster).unwrap().into(), server["id"].to_string());
     JoinRequest { cluster, token: digest(token), claim, kubeadm_version: "v1.34.3".to_owned(), ..JoinRequest::default() }
 }
+
+/// Keeps the driver from connecting to the fake cloud's addresses, which may exist on this host's network.
+pub(crate) struct NoRoute;
+
+#[async_trait::async_trait]
+impl drivers::tunnel::Dialer for NoRoute {
+    async fn dial(&self, _: model::id::ClusterId) -> std::io::Result<Box<dyn drivers::tunnel::Stream>> {
+        Err(std::io::ErrorKind::ConnectionRefused.into())
+    }
+}

@@ -139,7 +139,7 @@ async fn a_cluster_learns_the_members_new_url_ca_and_range() {
         settings.cloud.node_authorities = Some(b"new CA".to_vec());
     });
     for _ in 0..2 {
-        world.driver.repair(&world.desired).await.unwrap();
+        world.driver.repair(1, &world.desired).await.unwrap();
         world.driver.announce_members(&world.desired).await.unwrap();
     }
     let published = api.with(|kubernetes| kubernetes.get(KUBELET_CONFIG));

@@ -1,6 +1,7 @@
 //! The driver `openstack` on the fake cloud. The crate `infrastructure` tests the cloud's faults, and `tests/machines` boots real nodes.
 
 mod changes;
+mod clouds;
 mod fake;
 mod lived_in;
 mod rotation;
@@ -206,11 +207,12 @@ async fn an_only_master_keeps_its_address_and_volume_through_a_failed_upgrade() 
     let kept = |world: &World| ["ports", "floatingips", "volumes"].map(|kind| world.ids(kind));
     let before = kept(&world);
     world.broken = vec!["master"];
-    assert_eq!(upgrade(&mut world, &next(), "master-000000").await, Err("master-000000: no kubelet".to_owned()));
+    let reason = upgrade(&mut world, &next(), "master-000000").await.unwrap_err();
+    assert_eq!(reason, "master-000000: no kubelet; going back has failed too: master-000000: no kubelet");
     world.broken.clear();
     let back = world.desired.template.clone();
     upgrade(&mut world, &back, "!master-000000").await.unwrap();
-    assert_eq!(Vec::from_iter(world.scripts.iter().map(|script| setting(script, "START"))), ["init", "restore", "restore"]);
+    assert_eq!(Vec::from_iter(world.scripts.iter().map(|script| setting(script, "START"))), ["init", "restore", "restore", "restore"]);
     assert_eq!((kept(&world), world.update().await.unwrap().api_address), (before, address));
     world.delete().await;
 
@@ -281,12 +283,13 @@ async fn an_idle_cluster_gets_its_rules_back_and_no_node() {
         cloud.retain_rules(|rule| rule["port_range_min"] != 6443);
         cloud.resources.all("loadbalancers")[0]["members"] = json!([]);
     });
-    let index = world.store.log().index;
-    let repaired = world.driver.repair(&world.desired).await.unwrap();
+    let repaired = world.driver.repair(1, &world.desired).await.unwrap();
     assert!(repaired.len() == 2 && repaired.iter().all(|result| result.starts_with("repaired")), "{repaired:?}");
     assert_eq!(world.list("loadbalancers")[0]["members"].as_array().unwrap().len(), 3);
+    assert_eq!(world.driver.repair(1, &world.desired).await, Ok(Vec::new()));
+    let index = world.store.log().index;
     world.backend.cloud(|cloud| cloud.faults.take_requests());
-    assert_eq!(world.driver.repair(&world.desired).await, Ok(Vec::new()));
+    assert_eq!(world.driver.repair(1, &world.desired).await, Ok(Vec::new()));
     let calls = world.backend.cloud(|cloud| cloud.faults.take_requests());
     assert!(calls.len() <= 15, "{calls:?}");
     assert_eq!((world.list("servers").len(), world.store.log().index), (4, index));
@@ -297,11 +300,14 @@ async fn a_deletion_names_the_persistent_volumes_that_it_keeps() {
     let mut world = World::new(1, 0).await;
     world.create().await.unwrap();
     world.delete().await;
-    assert_eq!(world.driver.kept(&world.desired).await, None);
+    assert_eq!(world.driver.kept(Default::default(), &world.desired).await, None);
     let volume = |cluster: String| json!({"status": "available", "size": 1, "metadata": {"cinder.csi.openstack.org/cluster": cluster}});
     let [own, _] = [world.desired.id.to_string(), "another".to_owned()]
         .map(|id| world.backend.cloud(|cloud| cloud.resources.add("volumes", volume(id))));
-    assert_eq!(world.driver.kept(&world.desired).await, Some(format!("kept the persistent volumes {}", own["id"].as_str().unwrap())));
+    assert_eq!(
+        world.driver.kept(Default::default(), &world.desired).await,
+        Some(format!("kept the persistent volumes {}", own["id"].as_str().unwrap()))
+    );
 }
 
 #[tokio::test]

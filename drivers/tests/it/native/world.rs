@@ -11,6 +11,7 @@ use drivers::{
     ledger::{LedgerHandle, LedgerStore},
     native::{self, NativeCapabilities},
     registry::Settings,
+    tunnel::Tunnel,
 };
 use model::{
     cluster_secrets::ClusterSecrets,
@@ -27,7 +28,7 @@ use serde_json::{Value, json};
 use testkit::backend::Backend;
 use uuid::Uuid;
 
-use super::fake::{request, settings};
+use super::fake::{NoRoute, request, settings};
 use crate::encrypted;
 
 #[derive(Default)]
@@ -81,6 +82,11 @@ impl LedgerStore for MemoryStore {
 
     async fn secret(&self, _: ClusterId) -> Result<Secret, Error> {
         Ok(self.log().secret.clone().unwrap())
+    }
+
+    async fn tunnel(&self, cluster: ClusterId) -> Result<Option<Tunnel>, Error> {
+        let is_local = self.log().rows.values().any(|row| String::from_utf8_lossy(&row.value).contains("\"127.0.0.1\""));
+        Ok((!is_local).then(|| Tunnel { cluster, dialer: Arc::new(NoRoute) }))
     }
 
     async fn trust(&self, _: ClusterId) -> Result<Option<Trust>, Error> {
@@ -146,6 +152,12 @@ impl World {
             scripts: Vec::new(),
             booted: BTreeSet::new(),
         }
+    }
+
+    /// Drops the driver's tokens and caches.
+    pub(super) fn restart(&mut self) {
+        let registry = Registry::standard(&Settings { openstack: Some(settings(&self.backend)), ..Settings::default() }).unwrap();
+        self.driver = registry.provisioner(&self.desired).unwrap();
     }
 
     /// Repeats a call as a new operation until it ends, while time passes and the nodes boot.

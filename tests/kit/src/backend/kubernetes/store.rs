@@ -71,6 +71,9 @@ impl Default for Kubernetes {
             new.set(&format!("/api/v1/namespaces/{name}"), json!({}));
         }
         new.set_nodes(&["machine-1", "machine-2"].map(Node::new));
+        let dns =
+            json!({"metadata": {"labels": {"kubernetes.io/service-name": "kube-dns"}}, "endpoints": [{"conditions": {"ready": true}}]});
+        new.set("/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices/kube-dns", dns);
         new.compact();
         new
     }

@@ -1,0 +1,114 @@
+//! The parts of a cluster's health that a poll of Kubernetes cannot tell. Upkeep stores them, and each poll reads them.
+
+use std::collections::BTreeSet;
+
+use certificates::CertificateAuthority;
+use futures::future::join_all;
+use infrastructure::Inspection;
+use openstack::Collection;
+
+use super::{
+    audit, definition,
+    progress::summary,
+    slots,
+    state::{self, Boot, HEAD, Head, Slot, State},
+    step::Step,
+};
+use crate::{desired::DesiredCluster, error::Error, provision::Condition};
+
+pub(super) const BALANCER: &str = "load_balancer";
+const CERTIFICATES: &str = "certificates";
+const MEMBERS: &str = "etcd.members";
+/// A certificate that expires within this many days makes its cluster unhealthy.
+const EXPIRY_DAYS: i64 = 30;
+/// A load balancer is busy for some seconds after each change, so this many rounds do not report it.
+const PATIENT_ROUNDS: u32 = 2;
+
+/// Describes a certificate that is near its end.
+fn expiry(certificate: &str, wall_ms: u64) -> Option<String> {
+    match (CertificateAuthority::not_after(certificate).ok()? - i64::try_from(wall_ms / 1000).ok()?).div_euclid(86_400) {
+        ..0 => Some("has expired".to_owned()),
+        days @ 0..EXPIRY_DAYS => Some(format!("expires in {days} days")),
+        _ => None,
+    }
+}
+
+/// Reads one row, and calls neither the cloud nor the cluster.
+pub(super) async fn condition(epoch: Option<u64>, desired: &DesiredCluster) -> Result<Option<Condition>, Error> {
+    let store = desired.ledger.store()?;
+    let Some(row) = store.row(desired.id, HEAD).await? else { return Ok(None) };
+    let head: Head = state::decode(&row)?;
+    let is_suspect = epoch.is_some_and(|epoch| head.is_suspect(desired, epoch));
+    let hold = head.hold(desired).or_else(|| is_suspect.then(|| "they have not been compared with the cloud since a restore".to_owned()));
+    let authority = expiry(desired.authorities.signer_certificate(), store.wall_ms()).map(|end| format!("the CA {end}; rotate it"));
+    let (is_held, is_due) = (hold.is_some(), is_suspect || head.upkeep.is_some_and(|upkeep| upkeep.due_ms <= store.now_ms()));
+    let current = [("records", hold), (CERTIFICATES, head.unfinished_rotation(desired).or(authority))];
+    let findings = head.findings.into_iter().chain(current.into_iter().filter_map(|(key, text)| Some((key.to_owned(), text?)))).collect();
+    Ok(Some(Condition { findings, revision: row.revision, is_due, is_held }))
+}
+
+impl State {
+    fn note(&mut self, key: &str, finding: Option<String>) {
+        match finding {
+            Some(finding) => self.head.findings.insert(key.to_owned(), finding),
+            None => self.head.findings.remove(key),
+        };
+    }
+
+    /// Returns the addresses of the etcd members that a master must remove before it joins. Neutron may have given one to another master.
+    pub(super) fn stale_members(&self, slot: &Slot) -> BTreeSet<String> {
+        let is_free = |address: &&String| self.masters().all(|master| master.serving().addresses.fixed.as_ref() != Some(address));
+        slot.predecessors.iter().chain(&self.head.stale_members).filter(is_free).cloned().collect()
+    }
+}
+
+impl Step<'_> {
+    /// Updates the findings. Returns whether another round should follow soon.
+    pub(super) async fn check_health(&mut self, inspection: &Inspection, rounds: u32) -> bool {
+        let unread = || summary(inspection.repairs.iter().filter_map(|result| Some(result.as_ref().err()?.to_string())), "; ");
+        self.state.note("warning.cloud", inspection.is_partial.then(|| format!("not all resources could be checked: {}", unread())));
+        if inspection.balancer.is_none() || inspection.lacks_balancer || (rounds >= PATIENT_ROUNDS && !inspection.is_partial) {
+            self.state.note(BALANCER, inspection.balancer.clone());
+        }
+        let crowded = summary(inspection.on_one_host.iter().map(|id| slots::name(&id.group, id.index)), ", ");
+        self.state.note("warning.placement", (!crowded.is_empty()).then(|| format!("{crowded} run on one host; replace all but one")));
+        self.state.note(model::cluster::change::DIVERGENCE, definition::divergence(self.desired, &self.state));
+        let is_booting = self.state.masters().any(|slot| slot.boot == Boot::Waiting);
+        let failure = if is_booting || !self.api_is_ready().await { None } else { self.check_etcd().await.err() };
+        let is_unsure = failure.is_some() || inspection.is_partial || inspection.balancer.is_some();
+        let failure = failure.filter(|_| rounds >= PATIENT_ROUNDS);
+        self.state.note("warning.etcd", failure.map(|error| format!("its members could not be checked: {:.300}", error.to_string())));
+        is_unsure
+    }
+
+    /// Compares etcd's members with the masters. kubeadm renews all of a master's certificates together, so etcd's stands for them.
+    async fn check_etcd(&mut self) -> Result<(), Error> {
+        let (api, wall_ms) = (self.api().await?, self.desired.ledger.store()?.wall_ms());
+        let masters = Vec::from_iter(self.state.staying(&[]).cloned());
+        let responses = join_all(masters.iter().map(|slot| api.etcd_members(slot.name()))).await;
+        let expiring = masters.iter().zip(&responses).find_map(|(slot, response)| {
+            Some(format!("that of {} {}; replace that master", slot.name(), expiry(&response.as_ref().ok()?.certificate, wall_ms)?))
+        });
+        let Some(members) = responses.into_iter().reduce(Result::or).transpose()? else { return Ok(()) };
+        let is_known = |address: &String| self.state.masters().any(|slot| slot.addresses.fixed.as_ref() == Some(address));
+        let mut stale = Vec::from_iter(members.addresses.iter().filter(|address| !is_known(address)).cloned());
+        // The user may have joined a master of their own.
+        let nodes = if stale.is_empty() { Vec::new() } else { api.nodes().await? };
+        stale.retain(|address| nodes.iter().all(|node| !node.is_ready || node.address.as_ref() != Some(address)));
+        let finding = match masters.iter().find(|slot| slot.addresses.fixed.as_ref().is_some_and(|own| !members.addresses.contains(own))) {
+            Some(slot) => Some(match Collection::SERVERS.show(&self.session, slot.server.as_deref().unwrap_or_default(), "").await {
+                Ok(None) if self.lacks_port(slot).await => format!("{} has been removed; {}", slot.name(), audit::remedy(self.desired)),
+                _ => format!("{} is no member; replace that master", slot.name()),
+            }),
+            None => stale.first().map(|address| format!("the member at {address} has no server; the next new master removes it")),
+        };
+        self.state.head.stale_members = stale;
+        self.state.note(MEMBERS, finding);
+        self.state.note(CERTIFICATES, expiring);
+        Ok(())
+    }
+
+    async fn lacks_port(&self, slot: &Slot) -> bool {
+        matches!(Collection::PORTS.show(&self.session, slot.port.as_deref().unwrap_or_default(), "").await, Ok(None))
+    }
+}

@@ -1,0 +1,87 @@
+//! The owner's work on an idle cluster: it repairs drift, finishes or undoes the rest of an interrupted operation, and checks the health.
+//!
+//! It deletes no node that has booted, and builds no server but that of a master whose predecessor an operation has deleted.
+
+use infrastructure::{Reconciler, State as EntryState};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    health::BALANCER,
+    state::{Boot, Head, State},
+    step::{Purpose, Step},
+};
+use crate::error::Error;
+
+/// Unfinished work gets a round after each of this many polls, and then ever more rarely.
+const QUICK_ROUNDS: u32 = 30;
+const BACKOFF_MS: u64 = 10_000;
+const MAX_BACKOFF_MS: u64 = 3_600_000;
+/// The most passes of one round.
+const MAX_PASSES: usize = 4;
+
+/// Asks for a round before the hourly one.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Upkeep {
+    pub due_ms: u64,
+    /// The consecutive rounds that have asked for another.
+    pub rounds: u32,
+}
+
+impl Head {
+    /// Drops the findings that an operation may end, and asks for a round after it.
+    pub(super) fn expect_change(&mut self) {
+        self.findings.retain(|part, _| part == BALANCER);
+        self.upkeep = Some(Upkeep::default());
+    }
+}
+
+impl State {
+    fn is_unfinished(&self, now_ms: u64) -> bool {
+        let is_changing = |state| matches!(state, EntryState::Intended | EntryState::Created | EntryState::Condemned);
+        self.ledger.entries().any(|entry| is_changing(entry.state))
+            || self.slots.values().any(|slot| slot.boot == Boot::Waiting || self.fallback_ms(slot).is_some_and(|due_ms| due_ms <= now_ms))
+    }
+}
+
+impl Step<'_> {
+    /// Makes one round, and describes its repairs.
+    pub(super) async fn keep_up(mut self) -> Result<Vec<String>, Error> {
+        if self.state.config.is_none() {
+            return Ok(Vec::new());
+        }
+        self.audit(true).await?;
+        if self.refuse_if_held().is_err() || !self.state.head.initialized {
+            self.state.head.upkeep = None;
+            return self.save().await.map(|()| Vec::new());
+        }
+        let (spec, rounds) = (self.spec_of(&self.state)?, self.state.head.upkeep.map_or(0, |upkeep| upkeep.rounds));
+        let inspection = Reconciler::new(&self.session, &self.cluster).repair(&spec, &self.state.ledger, self.now_ms).await;
+        let has_work = inspection.lacks_balancer || self.state.is_unfinished(self.now_ms);
+        if has_work || self.state.ledger.entries().any(|entry| entry.state == EntryState::Abandoned) {
+            self.finish_work().await?;
+        }
+        let is_unsure = self.check_health(&inspection, rounds).await;
+        let backoff_ms = match has_work {
+            true => Some(BACKOFF_MS * u64::from(rounds.saturating_sub(QUICK_ROUNDS))),
+            false => is_unsure.then(|| BACKOFF_MS.saturating_mul(2_u64.saturating_pow(rounds))),
+        };
+        let fallbacks = self.state.masters().filter_map(|slot| self.state.fallback_ms(slot));
+        let due_ms = fallbacks.chain(backoff_ms.map(|backoff_ms| self.now_ms + backoff_ms.min(MAX_BACKOFF_MS))).min();
+        self.state.head.upkeep = due_ms.map(|due_ms| Upkeep { due_ms, rounds: rounds.saturating_add(1) });
+        self.save().await?;
+        let results = inspection.repairs.into_iter();
+        Ok(results.map(|result| result.map_or_else(|problem| problem.to_string(), |role| format!("repaired the {role}"))).collect())
+    }
+
+    async fn finish_work(&mut self) -> Result<(), Error> {
+        self.end_holds().await?;
+        self.judge_overdue_nodes().await;
+        for _ in 0..MAX_PASSES {
+            self.go_back().await?;
+            if !self.pass(Purpose::Upkeep).await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
