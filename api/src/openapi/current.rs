@@ -57,6 +57,7 @@ pub(super) const LINES: &[Line] = &[
         actions::declare_restore,
         "Replaces the masters with ones that start from a snapshot.",
     ),
+    plain("POST /v1/clusters/{cluster}/actions/resync", "Brings the cluster's records in line with the cloud, without touching a node."),
     fields("POST /v1/clusters/{cluster}/credentials", login::declare_fields, "Issues a short-lived credential for the caller."),
     plain("GET /v1/clusters/{cluster}/snapshots", "Lists the snapshots of a cluster's etcd."),
     plain("POST /v1/clusters/{cluster}/snapshots", "Takes a snapshot of a cluster's etcd."),

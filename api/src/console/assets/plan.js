@@ -10,7 +10,7 @@ import { table } from './widgets.js';
 /**
  * @typedef {{action: string, nodegroup: string, old_name: string | null, new_name: string | null, flavor: string | null}} PlannedServer
  * @typedef {{operation: {roll: {batch: string[], waiting: string[]} | null} | null,
- *   plan: {servers: PlannedServer[], quota: Record<string, number | null>} | null}} DryRun
+ *   plan: {servers: PlannedServer[], quota: Record<string, number | null>, api_pause: boolean} | null}} DryRun
  */
 
 /** @type {Record<string, string>} */
@@ -35,6 +35,7 @@ function describe({ operation, plan }) {
       ['Flavor', ([, server]) => server.flavor],
     ]),
     h('p', { class: 'muted' }, needed.length > 0 ? `Further quota needed: ${needed.join(', ')}.` : 'It needs no further quota.'),
+    ...(plan.api_pause ? [h('p', {}, 'The cluster’s API stops for some minutes.')] : []),
   ];
 }
 

@@ -7,7 +7,11 @@ use std::collections::BTreeSet;
 
 use model::{
     Class, Command, Found, Ident, Scope,
-    cluster::{self, Cluster, Status, change::Target, resolved},
+    cluster::{
+        self, Cluster,
+        change::{Target, is_unfinished},
+        resolved,
+    },
     command::{ClusterResize, ClusterRestore, ClusterUpgrade},
     driver::Subject,
     id::{NodeGroupId, OperationId},
@@ -16,7 +20,7 @@ use model::{
 };
 
 use super::{
-    admission, common,
+    admission, change, common,
     current::ClusterResponse,
     driver,
     operations::{self, ClusterDetails, Request},
@@ -141,7 +145,7 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
         let size = details.groups.iter().find(|other| Some(other.id) == group).map_or_else(|| details.workers(), |other| other.node_count);
         admission::growth(call, view, &details.cluster, (size, node_count))?;
         let is_masters = details.groups.iter().any(|other| Some(other.id) == group && other.role == ROLE_MASTER);
-        let undoes = remove.is_empty() && details.cluster.status() == Status::UpdateFailed;
+        let undoes = remove.is_empty() && is_unfinished(&details.cluster);
         if is_masters && (size != node_count || undoes) && driver::maintains_clusters(call, &details.cluster.driver) {
             if !remove.is_empty() || max_batch_size > 1 {
                 return Err(Error::invalid(
@@ -154,6 +158,11 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
         if !remove.is_empty() && details.groups.iter().any(same_masters) {
             let template = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
             admission::replace_master(call, &details.cluster, &template.spec, model::meta::cluster_version(view)?)?;
+            let only =
+                details.groups.iter().filter(|other| same_masters(other)).find_map(|other| cluster::master::only(view, other, &remove));
+            if let Some(only) = only.filter(|_| driver::maintains_clusters(call, &details.cluster.driver)) {
+                return change::of_only_master(call, details, &template.spec, only).map(Request::from);
+            }
         }
         Ok(Command::ClusterResize(ClusterResize {
             id: details.cluster.id,

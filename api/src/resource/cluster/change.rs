@@ -13,7 +13,7 @@ use model::{
     template::{self, TemplateSpec},
 };
 
-use super::{NODES_MAX, admission, driver, versions};
+use super::{NODES_MAX, admission, driver, operations::ClusterDetails, versions};
 use crate::{error::Error, lookup, rest::call::Call};
 
 /// etcd gets slower with each member, and more than seven add no safety.
@@ -83,6 +83,31 @@ pub(crate) async fn command(
         nodes,
         max_batch_size: batch.unwrap_or(1),
         warning,
+    }))
+}
+
+/// Builds the change that gives an only master a new server.
+///
+/// # Errors
+/// 400 if etcd's data would go with the old one.
+pub(super) fn of_only_master(
+    call: &Call<'_>,
+    details: &ClusterDetails,
+    template: &TemplateSpec,
+    master: Machine,
+) -> Result<Command, Error> {
+    let ClusterDetails { cluster, groups, .. } = details;
+    let reason = "cannot replace the only master, because it has no volume for etcd; go to at least 3 masters first, or restore a snapshot";
+    let subject = Subject { cluster: &cluster.wanted, template };
+    driver::check(call, &cluster.driver, |driver| driver.check_upgrade(subject, 1).map_err(|_| reason.to_owned()))?;
+    Ok(Command::ClusterChange(ClusterChange {
+        id: cluster.id,
+        expected_revision: cluster.revision,
+        operation: OperationId::new(call.uuid()),
+        target: Box::new(Target::of(cluster, groups)),
+        nodes: vec![master],
+        max_batch_size: 1,
+        warning: None,
     }))
 }
 

@@ -3,7 +3,10 @@
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use model::{
-    cluster::{Cluster, Health, Observed, Status, change::Target},
+    cluster::{
+        Cluster, Health, Observed,
+        change::{Target, is_unfinished},
+    },
     command::HealthReport,
 };
 use schemars::JsonSchema;
@@ -179,7 +182,7 @@ fn read_target(fields: &mut Fields, details: &ClusterDetails, named: &impl Fn(&s
     let mut target = current.clone();
     (target.spec.flavor_id, target.spec.master_flavor_id) = (fields.optional_text("flavor_id"), fields.optional_text("master_flavor_id"));
     (target.spec.labels, target.master_count) = (fields.dictionary("labels").or(BTreeMap::new()), master_count(fields));
-    let undoes = details.cluster.status() == Status::UpdateFailed && IN_PLACE.into_iter().any(named);
+    let undoes = is_unfinished(&details.cluster) && IN_PLACE.into_iter().any(named);
     (target != current || undoes).then_some(target)
 }
 

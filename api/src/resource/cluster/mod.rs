@@ -16,6 +16,7 @@ pub(crate) mod operations;
 pub(crate) mod plan;
 pub(crate) mod privileged;
 pub(crate) mod resources;
+pub(crate) mod resync;
 pub(crate) mod trust;
 pub(crate) mod versions;
 

@@ -24,6 +24,8 @@ pub(crate) struct Preview {
     pub(crate) operation: Option<Operation>,
     /// `None` if the driver cannot tell.
     servers: Option<Vec<ServerChange>>,
+    /// The number of masters afterwards.
+    masters: u32,
 }
 
 /// The effect on a cluster's servers.
@@ -32,6 +34,8 @@ pub(crate) struct Preview {
 pub(crate) struct PlanResponse {
     servers: Vec<PlannedServer>,
     quota: Quota,
+    /// Whether the cluster's API stops for some minutes, because its only master or all masters are replaced.
+    api_pause: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -68,7 +72,7 @@ impl Preview {
         operation: Option<Operation>,
     ) -> Result<Self, Error> {
         let (Some(driver), Some(started)) = (driver::capabilities(call, &cluster.driver), &operation) else {
-            return Ok(Self { operation, servers: None });
+            return Ok(Self { operation, servers: None, masters: 0 });
         };
         started.target.iter().for_each(|target| target.apply(cluster, groups));
         let spec = |id| Ok::<_, Error>(template::query::by_id(state, id)?.unwrap_or_default().spec);
@@ -78,7 +82,7 @@ impl Preview {
         let records = Records { cluster: &after, template: &template, groups };
         let servers = driver.plan(records, started, snapshot.as_ref(), &ledger::rows(state, cluster.id, "")?).map_err(Error::invalid)?;
         // Behind a running operation, the nodes will be others by the time that this one starts.
-        Ok(Self { servers: servers.filter(|_| !started.queued), operation })
+        Ok(Self { servers: servers.filter(|_| !started.queued), masters: model::nodegroup::query::counts(groups).masters, operation })
     }
 
     /// Looks up the flavors that the cluster does not use yet.
@@ -102,7 +106,9 @@ impl Preview {
             gigabytes: peak(|server| Some(server.volumes.iter().sum())),
             floating_ips: peak(|server| Some(server.has_floating_ip.into())),
         };
-        Ok(Some(PlanResponse { servers: servers.into_iter().map(planned).collect(), quota }))
+        let replaces_master = servers.iter().any(|change| change.group == DEFAULT_MASTER && change.old.is_some() && change.new.is_some());
+        let api_pause = operation.kind() == Kind::ClusterRestore || (replaces_master && self.masters == 1);
+        Ok(Some(PlanResponse { servers: servers.into_iter().map(planned).collect(), quota, api_pause }))
     }
 }
 

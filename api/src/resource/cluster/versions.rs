@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use model::{
     cluster::{
-        Cluster, ClusterSpec, Status,
+        Cluster, ClusterSpec,
+        change::is_unfinished,
         skew::{self, KUBE_TAG, KubeVersion},
     },
     driver::{Setting, Subject},
@@ -102,7 +103,7 @@ impl Upgrade<'_> {
             return running.map_or(Ok(()), |masters| skew::check_kubelet(masters, (&group.name, target))).map(|()| None);
         }
         // After a failed upgrade, the masters may have the old version as well as the one that an API server reports.
-        let unsettled = running.is_none() || cluster.status() == Status::UpdateFailed;
+        let unsettled = running.is_none() || is_unfinished(cluster);
         for current in running.into_iter().chain(recorded.filter(|_| unsettled)) {
             skew::check_upgrade(current, target)?;
         }

@@ -285,7 +285,8 @@ async fn update_command(
     let relabeled = NodeGroup { node_labels: node_metadata.labels, node_taints: node_metadata.taints, ..previous.clone() };
     let group = NodeGroup { flavor_id, image_id, labels, ..relabeled.clone() };
     // After a failure, naming a field with its stored value undoes the failed change.
-    let replaces_nodes = group != *previous || (names_settings && previous.status() == Status::UpdateFailed);
+    let is_unfinished = previous.status() == Status::UpdateFailed || cluster::change::has_diverged(cluster);
+    let replaces_nodes = group != *previous || (names_settings && is_unfinished);
     if group != relabeled || (replaces_nodes && driver::maintains_clusters(call, &cluster.driver)) {
         if (min_node_count, max_node_count) != (previous.min_node_count, previous.max_node_count) {
             return Err(Error::invalid("a change of the nodes' settings needs a request without min_node_count and max_node_count"));

@@ -696,6 +696,7 @@ pub(super) const ROWS: &[Row] = &[
             ("GET", "/v1/clusters/{cluster}/snapshots/{snapshot}"),
             ("DELETE", "/v1/clusters/{cluster}/snapshots/{snapshot}"),
             ("POST", "/v1/clusters/{cluster}/actions/restore"),
+            ("POST", "/v1/clusters/{cluster}/actions/resync"),
         ],
         &["maintenance::snapshots_are_requested_listed_and_deleted"],
     ),

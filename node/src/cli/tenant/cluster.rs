@@ -88,6 +88,14 @@ pub(in crate::cli) enum Cluster {
     Nodes(Named),
     /// List a cluster's cloud resources, and the stage of each node
     Resources(Named),
+    /// Bring a cluster's records in line with the cloud after a restore of the members, without touching a node
+    Resync {
+        #[command(flatten)]
+        target: Named,
+        /// Change nothing; list the differences
+        #[arg(long)]
+        plan: bool,
+    },
     #[command(flatten)]
     Access(Access),
     /// List, show, cancel, pause, resume or retry a cluster's operations
@@ -221,6 +229,11 @@ impl Cluster {
             Self::Resources(Named { cluster }) => {
                 let ledger = client.api.send(&Request::get(&[CLUSTERS, cluster, "resources"])?)?.body;
                 client.output.print(&ledger, &render::ledger(&ledger))
+            }
+            Self::Resync { target, plan } => {
+                let request = Request::new(Method::POST, &[CLUSTERS, &target.cluster, "actions", "resync"])?;
+                let response = client.api.send(&if *plan { request.dry_run() } else { request })?.body;
+                client.output.print(&response, &render::differences(&response))
             }
             Self::Access(access) => access.run(client),
             Self::Operation(operation) => operation.run(client),

@@ -89,7 +89,15 @@ pub(super) fn plan(response: &Value) -> String {
             format!("{table}\nFurther quota needed: {quota}\n")
         }
     };
-    effect + "Nothing was changed.\n"
+    let pause = if plan["api_pause"] == true { "The cluster's API would stop for some minutes.\n" } else { "" };
+    effect + pause + "Nothing was changed.\n"
+}
+
+/// Formats the response to a resync.
+pub(super) fn differences(response: &Value) -> String {
+    let lines = String::from_iter(response["differences"].as_array().into_iter().flatten().map(|line| inline(line) + "\n"));
+    let is_pending = response["dry_run"] == true && !lines.is_empty();
+    lines + if is_pending { "Nothing was changed.\n" } else { "The records match the cloud.\n" }
 }
 
 #[cfg(test)]
