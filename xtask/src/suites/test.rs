@@ -48,6 +48,7 @@ pub(crate) fn test() -> Result<()> {
     let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
     steps.run("tests", || rust_tests(|_| true, &variables, &[]))?;
     examples_and_manual(&steps)?;
+    sequence_sample(&steps, &["--seconds", "60"])?;
     simulations(&steps, 20, |command| command)?;
     steps.run("chaos: failover, durability, real containers", || {
         chaos(&program("jeroboam"), &variables, &[&["quick"], &campaigns[..]].concat())
@@ -72,8 +73,24 @@ fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
     steps.run("a member with fault points", cargo::build_faulty)?;
     steps.run("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
     steps.run("tests", || rust_tests(|target| target != ON_CLUSTERS, &variables, NO_CLOUD))?;
+    sequence_sample(steps, &["--count", "300"])?;
     // The simulations do not depend on real time, and the steps with real programs often wait for it.
     side_by_side(|| with_real_programs(steps, &variables), || simulations(steps, 200, Command::in_idle_time))
+}
+
+fn sequence_sample(steps: &Steps, limit: &[&str]) -> Result<()> {
+    let tester = program("sequences");
+    steps.run("sequences that have failed before", || cmd!("{tester} regressions").run())?;
+    steps.run("drawn sequences", || cmd!("{tester} draw {limit...}").run())
+}
+
+/// Optimizes the crates in which a long campaign spends its time.
+pub(crate) fn sequences(arguments: &[&str]) -> Result<()> {
+    let levels =
+        ["drivers", "infrastructure", "testkit", "sequences"].map(|name| format!("--config=profile.dev.package.{name}.opt-level=1"));
+    cargo::dev(&["build", "--workspace", "--locked", "--features", "drivers/contract", "--bin", "sequences"])?.args(levels).run()?;
+    let (tester, arguments) = (program("sequences"), if arguments.is_empty() { &["draw"] } else { arguments });
+    cmd!("{tester} {arguments...}").run()
 }
 
 fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {

@@ -81,7 +81,12 @@ impl Site {
             DNS,
             &json!({"metadata": {"labels": {"kubernetes.io/service-name": "kube-dns"}}, "endpoints": [{"conditions": {"ready": dns}}]}),
         );
-        self.ensure(PROXY, &json!({"status": {"desiredNumberScheduled": nodes.len(), "numberReady": if proxy { nodes.len() } else { 0 }}}));
+        let (all, ready) = (nodes.len(), if proxy { nodes.len() } else { 0 });
+        let status = json!({
+            "desiredNumberScheduled": all, "updatedNumberScheduled": all, "numberReady": ready, "numberAvailable": ready,
+            "observedGeneration": u32::MAX,
+        });
+        self.ensure(PROXY, &json!({"spec": {"minReadySeconds": 0}, "status": status}));
         self.ensure(
             BUDGET,
             &json!({"spec": {"selector": {"matchLabels": {"app": "shop"}}, "minAvailable": if evictions { 0 } else { 1000 }}}),

@@ -92,6 +92,7 @@ impl SharedSite {
             cloud.resources.add("flavors", json!({"name": name, "vcpus": cores, "ram": 2048 * cores, "disk": 20}));
         }
         kubernetes.set_nodes(&[]);
+        kubernetes.set("/api/v1/namespaces/kube-system/configmaps/kubelet-config", json!({}));
         Self(Arc::new(Mutex::new(Site {
             clock: Arc::default(),
             cloud,
