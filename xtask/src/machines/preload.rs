@@ -26,8 +26,10 @@ pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
     let runtime = ["libpthread.so.0", "libdl.so.2", "libm.so.6"].map(|name| format!("/lib/{}-linux-gnu/{name}", std::env::consts::ARCH));
     add_programs(root, &tree, &[&runtime[..], &["/bin/busybox".to_owned()]].concat())?;
     let shell = if program == "busybox" { "/bin" } else { "/opt/shell" };
-    files::rename(&format!("{tree}/bin/busybox"), &format!("{tree}/opt/shell/busybox"))?;
-    cmd!("chroot {tree} /opt/shell/busybox --install -s {shell}").quietly()?;
+    if program != "busybox" {
+        files::rename(&format!("{tree}/bin/busybox"), &format!("{tree}{shell}/busybox"))?;
+    }
+    cmd!("chroot {tree} {shell}/busybox --install -s {shell}").quietly()?;
     let mut config = json!({"Env": ["PATH=/usr/local/bin:/usr/sbin:/usr/bin:/bin"]});
     // The real program goes to /opt, and a wrapper takes its place.
     let wrap = |path: String| {
