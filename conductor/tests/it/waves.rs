@@ -104,8 +104,8 @@ async fn a_fleet_is_upgraded_in_waves_inside_its_windows_and_a_broken_image_stop
     region.group.clock.0.store(FOUR_HOURS_MS, Ordering::Relaxed);
     let fleet = run_until(&mut region, |fleet| fleet.succeeded == size * 8 / 10 - 2).await;
     assert_eq!((fleet.state(), fleet.failed.len()), (State::Running, 0));
-    // Each cluster has one master and one worker, and the broken image has reached only two masters.
-    assert_eq!(["old", BROKEN, "new"].map(|image| region.servers(image)), [2 * (size - fleet.succeeded) - 2, 2, 2 * fleet.succeeded]);
+    // Each cluster has one master and one worker, and the two masters that got the broken image have gone back.
+    assert_eq!(["old", BROKEN, "new"].map(|image| region.servers(image)), [2 * (size - fleet.succeeded), 0, 2 * fleet.succeeded]);
 
     // The upgrades of a wave are accepted by one entry.
     let mut waves = BTreeMap::<u64, Vec<Operation>>::new();

@@ -100,7 +100,7 @@ impl Step<'_> {
                 Ok(None) if self.lacks_port(slot).await => format!("{} has been removed; {}", slot.name(), audit::remedy(self.desired)),
                 _ => format!("{} is no member; replace that master", slot.name()),
             }),
-            None => stale.first().map(|address| format!("the member at {address} has no server; the next new master removes it")),
+            None => stale.first().map(|address| format!("the member at {address} has no server; replace or remove a master to drop it")),
         };
         self.state.head.stale_members = stale;
         self.state.note(MEMBERS, finding);

@@ -167,8 +167,9 @@ impl Step<'_> {
             let clearance = self.review(&successors).await?;
             self.check_host(&slot).await?;
             if half == Half::Finish {
-                // A master that has failed late in its boot may be one of two members.
-                if self.state.staying(std::slice::from_ref(&slot.id)).count() == 1 {
+                // A master that has failed late in its boot may be one of two members, and stale members raise the quorum.
+                let peers = self.state.staying(std::slice::from_ref(&slot.id)).count();
+                if peers == 1 || (peers > 1 && !self.state.head.stale_members.is_empty()) {
                     self.leave_etcd(&slot).await?;
                 }
                 self.give_up(successors, clearance)?;
@@ -183,8 +184,10 @@ impl Step<'_> {
     async fn leave_etcd(&self, slot: &Slot) -> Result<(), Error> {
         let stays = self.state.staying(std::slice::from_ref(&slot.id)).next();
         let stays = stays.ok_or_else(|| Error::Refused(format!("cannot remove {}: no other master has booted", slot.name())))?;
-        let addresses = Vec::from_iter(self.state.stale_members(slot).into_iter().chain(slot.addresses.fixed.clone()));
-        self.api().await?.remove_etcd_members(&stays.name(), &addresses).await
+        // etcd lets a working member go only after the dead ones.
+        let api = self.api().await?;
+        api.remove_etcd_members(&stays.name(), &Vec::from_iter(self.state.stale_members(slot))).await?;
+        api.remove_etcd_members(&stays.name(), slot.serving().addresses.fixed.as_slice()).await
     }
 
     pub(super) async fn remove_surplus_masters(&mut self, nodes: &[String], half: Half) -> Result<(), Error> {

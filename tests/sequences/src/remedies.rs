@@ -89,10 +89,19 @@ impl Run {
             }
             _ if says("[certificates") => Action::RotateCa,
             _ if operation["state"] != "SUCCEEDED" && operation["retry_of"].is_null() && refusal.is_empty() => Action::Retry,
+            _ if refusal.is_empty() && summary.contains("[warning.nodes") => return Ok(Some((Action::Undo, self.align().await?))),
             _ => Action::Undo,
         };
         let choice = if action == Action::RestoreSnapshot { round } else { 0 };
         Ok(requests::of(&self.member, &self.cluster, action, choice).await?.map(|request| (action, request)))
+    }
+
+    /// Follows the warning about nodes that differ from their settings. If they are an upgrade's, the refusal says so.
+    async fn align(&self) -> Result<Request> {
+        match text(&self.cluster["health_status_reason"]["warning.nodes"]).split_once(' ') {
+            Some((group, advice)) if advice.ends_with("resize it") => requests::resize(&self.member, group, |count| count, None).await,
+            _ => Ok(requests::patch("/master_flavor_id", self.cluster["master_flavor_id"].clone())),
+        }
     }
 
     pub(crate) async fn delete(&mut self) -> Result<()> {

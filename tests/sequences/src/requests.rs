@@ -50,14 +50,14 @@ pub(crate) fn upgrade(template: &str) -> Request {
     act("upgrade", json!({"cluster_template": template}))
 }
 
-fn patch(path: &str, value: impl Into<Value>) -> Request {
+pub(crate) fn patch(path: &str, value: impl Into<Value>) -> Request {
     (
         format!("PATCH {CLUSTER}"),
         json!([{"op": if path.starts_with("/labels") { "add" } else { "replace" }, "path": path, "value": value.into()}]),
     )
 }
 
-async fn resize(member: &Member, group: &str, size: impl Fn(u64) -> u64, remove: Option<&str>) -> Result<Request> {
+pub(crate) async fn resize(member: &Member, group: &str, size: impl Fn(u64) -> u64, remove: Option<&str>) -> Result<Request> {
     let count = member.get(&format!("{CLUSTER}/nodegroups/{group}")).await?["node_count"].as_u64().unwrap_or_default();
     Ok(act("resize", json!({"nodegroup": group, "node_count": size(count), "nodes_to_remove": Vec::from_iter(remove)})))
 }

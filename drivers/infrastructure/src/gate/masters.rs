@@ -80,6 +80,12 @@ pub(crate) fn review(request: Retirement<'_>, ledger: &Ledger, observation: &Obs
             return Err(Objection::Final(format!("the {role} does not exist")));
         }
     }
+    for node in successors.iter().filter(|node| is_serving && ledger.held(node).next().is_some()) {
+        let built = ledger.live(&Role::Server((*node).clone()));
+        if built.is_some() && !is_up(&read(built, observation)?) {
+            return Err(Objection::Final(format!("the new server of {node} no longer runs")));
+        }
+    }
     for node in staying {
         if old.iter().any(is_up) && !is_up(&server(node)?) {
             return Err(Objection::Final(format!(

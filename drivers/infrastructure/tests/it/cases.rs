@@ -282,6 +282,8 @@ async fn drift_is_repaired_and_the_users_rules_stay() {
     let (group_id, own_rule) = (world.id(&group), json!({"id": "mine", "direction": "ingress", "protocol": "tcp", "port_range_min": 80}));
     world.remove("floatingips", &world.id(&Role::Address(id("worker", 0))));
     world.remove("server_groups", &world.id(&Role::ServerGroup("master".to_owned())));
+    // A member in the cluster's subnet whose address no port has is a former master's.
+    let stale = json!({"address": "10.0.0.99", "protocol_port": 6443, "subnet_id": world.id(&Role::Subnet)});
     world.cloud(|cloud| {
         cloud.retain_rules(|rule| rule["port_range_min"] != 2379);
         cloud.resources.find_mut("security_groups", &group_id).unwrap()["security_group_rules"]
@@ -289,7 +291,7 @@ async fn drift_is_repaired_and_the_users_rules_stay() {
             .unwrap()
             .push(own_rule.clone());
         cloud.resources.find_mut("floatingips", &address).unwrap()["port_id"] = json!(null);
-        cloud.resources.all("loadbalancers")[0]["members"] = json!([{"address": "10.9.9.9", "protocol_port": 6443}]);
+        cloud.resources.all("loadbalancers")[0]["members"] = json!([stale]);
         cloud.resources.all("ports").retain(|port| port["device_owner"] != "network:router_interface");
     });
     spec.rules[0].ports = Some((8443, 8443));

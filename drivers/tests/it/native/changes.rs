@@ -153,9 +153,10 @@ async fn a_restore_starts_one_master_from_the_snapshot_and_replaces_the_workers_
 
     (world.scripts, world.broken) = (Vec::new(), vec!["master-0"]);
     world.run(async |driver, mark, desired| driver.restore(mark, desired, &snapshot).await).await.unwrap_err();
-    assert_eq!((world.difference(&before).await, world.scripts.len()), (plan, 1));
+    assert_eq!((&world.nodes().await["minion-000001"], world.scripts.len()), (&before["minion-000001"], 1), "a failure costs no worker");
     (world.scripts, world.broken) = (Vec::new(), Vec::new());
     world.run(async |driver, mark, desired| driver.restore(mark, desired, &snapshot).await).await.unwrap();
+    assert_eq!(world.difference(&before).await, plan);
     let starts = Vec::from_iter(world.scripts.iter().map(|script| setting(script, "START")));
     assert_eq!(
         (starts, world.nodes().await["minion-000000"].clone()),

@@ -237,7 +237,8 @@ async fn a_replaced_master_names_its_predecessors_and_a_failed_one_holds_up_no_w
     replace(&mut world, "!master-000000").await.unwrap();
     let [first, second, third] = Vec::from_iter(world.scripts.iter().filter(is_first))[..] else { panic!("not three boots") };
     assert_eq!((setting(second, "START"), setting(third, "START")), ("join", "join"));
-    assert_eq!(setting(third, "PREDECESSORS"), format!("{} {}", setting(first, "ADDRESS"), setting(second, "ADDRESS")));
+    let predecessors = std::collections::BTreeSet::from_iter(setting(third, "PREDECESSORS").split(' '));
+    assert_eq!(predecessors, [setting(first, "ADDRESS"), setting(second, "ADDRESS")].into());
     let members = world.list("loadbalancers")[0]["members"].clone();
     assert!(
         members.as_array().unwrap().len() == 3 && members.to_string().contains(&format!("\"{}\"", setting(third, "ADDRESS"))),
@@ -330,4 +331,20 @@ async fn user_data_has_the_creators_public_key_and_no_proxy_password() {
     world.create().await.unwrap();
     let text = user_data(&world.list("servers")[0]);
     assert!(text.contains("AAAA alice") && !text.contains("planted") && world.scripts[0].contains("planted"), "{text}");
+}
+
+#[tokio::test]
+async fn a_master_stays_if_its_successor_disappears_during_the_drain() {
+    let mut world = World::new(3, 0).await;
+    world.create().await.unwrap();
+    let (before, servers) = (world.nodes().await, world.ids("servers"));
+    let (nodes, mark) =
+        ([before["master-000000"].clone()], Mark { cluster: world.desired.id, epoch: 1, operation: uuid::Uuid::max().into() });
+    world.run(async |driver, _, desired| driver.add_successors(&mark, desired, &nodes).await).await.unwrap();
+    let successor = world.ids("servers").into_iter().find(|id| !servers.contains(id)).unwrap();
+    world.backend.cloud(|cloud| cloud.destroy("servers", successor.as_str().unwrap()));
+    let reason = world.run(async |driver, _, desired| driver.retire_nodes(&mark, desired, &nodes).await).await.unwrap_err();
+    assert!(reason.contains("no longer runs"), "{reason}");
+    world.update().await.unwrap();
+    assert_eq!((world.nodes().await, world.ids("servers")), (before, servers));
 }
