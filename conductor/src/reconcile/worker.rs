@@ -427,7 +427,7 @@ impl Worker {
         if is_pending_master_replacement(operation) {
             // The records may be minutes old, and a second master that has failed since must hold the replacement.
             if !self.poller.require_poll_for(operation.id) {
-                return Ok(self.poller.due());
+                return self.await_poll(operation).await;
             }
             if !self.healer.replaces_masters {
                 let reason = "the masters of this cluster cannot admit a new one, so no node was changed; create a new cluster instead";
@@ -539,6 +539,16 @@ impl Worker {
         self.pause(operation.id, pause);
         self.handle.wake.notify_one();
         Ok(())
+    }
+
+    /// Lets a master's replacement wait for the next poll. If that comes too late, it fails with a cause, which the deadline would lack.
+    async fn await_poll(&self, operation: &Operation) -> Result<Instant, TaskError> {
+        let left = Duration::from_millis(operation.deadline_ms.saturating_sub(self.shared.handle.now_ms()));
+        if operation.deadline_ms != 0 && Instant::now() + left < self.poller.due() + drivers::limit::LOOK {
+            let reason = Some("timed out waiting for the state of the other masters: the cluster's API does not respond".to_owned());
+            self.end(operation, State::Failed, EndDetails { reason, failure: Failure::Late, seen: None }).await?;
+        }
+        Ok(self.poller.due())
     }
 
     /// Observes the result and ends an operation whose steps are all done.
