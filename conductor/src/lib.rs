@@ -31,6 +31,7 @@ mod credentials;
 
 mod rpc;
 
+mod deadline;
 mod error;
 
 mod expire;

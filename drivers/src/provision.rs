@@ -201,11 +201,6 @@ pub trait Provisioner: Send + Sync {
         Ok(Progress::Done(()))
     }
 
-    /// Follows a repair: brings the cluster's knowledge of the members' addresses and CAs up to date.
-    async fn announce_members(&self, _cluster: &DesiredCluster) -> Result<(), Error> {
-        Ok(())
-    }
-
     /// Installs the credentials with this number, and removes the previous ones.
     async fn rotate(&self, _mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
         unsupported(cluster, "replace credentials")

@@ -109,13 +109,18 @@ pub struct Keystone {
 
 impl Keystone {
     /// Creates the client without connecting. Fails if the settings are invalid.
-    pub fn new(mut settings: Settings) -> Result<Self, Error> {
+    pub fn new(settings: Settings) -> Result<Self, Error> {
+        let wire = HttpTransport::new(LIMITS, settings.authorities.as_deref()).map_err(|error| Error::Refused(error.to_string()))?;
+        Ok(Self::with_transport(settings, wire))
+    }
+
+    /// Creates the client on another transport, for simulations.
+    pub fn with_transport(mut settings: Settings, wire: impl Transport) -> Self {
         // Programs on the nodes use this URL verbatim.
         settings.public_url = settings.public_url.map(|url| format!("{}/v3", url.trim_end_matches('/').trim_end_matches("/v3")));
-        let wire = HttpTransport::new(LIMITS, settings.authorities.as_deref()).map_err(|error| Error::Refused(error.to_string()))?;
         let transport: Arc<dyn Transport> = Arc::new(CallerTransport(wire));
         let administrator = Session::new(&settings.auth_url, settings.administrator.clone(), Arc::clone(&transport));
-        Ok(Self { settings, transport, administrator })
+        Self { settings, transport, administrator }
     }
 
     /// Returns the trustee domain, which is the scope of the administrator's token.

@@ -107,7 +107,9 @@ def run(cluster: Cluster, templates: list[str], flavors: list[str]) -> None:
     seed, count = os.environ.get("TEST_CLOUD_SEED", "1"), int(os.environ.get("TEST_CLOUD_DRAWS", "20"))
     rng = random.Random(f"{seed} {cluster.name}")
     actions, masters = Actions(cluster, templates, flavors, rng), cluster.show()["master_count"]
-    for number, action in enumerate(rng.choices(ACTIONS, k=count), 1):
+    # Every action comes once before any comes twice.
+    drawn = [action for _ in range(0, count, len(ACTIONS)) for action in rng.sample(ACTIONS, len(ACTIONS))]
+    for number, action in enumerate(drawn[:count], 1):
         log(f"seed {seed}, action {number} of {count}: {action.__name__}")
         actions.value = str(number)
         cluster.apply(lived_in.manifest("v1", "ConfigMap", "drawn", data={"value": actions.value}))

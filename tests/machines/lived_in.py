@@ -9,7 +9,7 @@ from workloads import fetch, pod, start
 
 # The label that installs the add-on, which runs in the namespace `hello`.
 LABELS = "hello_enabled=true,hello_greeting=hi"
-POLICY_RESOURCES = ["clusterroles", "clusterrolebindings", "configmaps", "secrets", "deployments", "pods"]
+POLICY_RESOURCES = ["clusterroles", "clusterrolebindings", "configmaps", "secrets", "deployments", "pods", "nodes"]
 # BusyBox has no TLS, so the pod runs its node's Python. It refuses only objects named `forbidden`.
 WEBHOOK = """
 import http.server, json, os, ssl
@@ -90,6 +90,10 @@ def is_enforced(cluster: Cluster) -> bool:
     return False
 
 
+def webhooks(cluster: Cluster) -> list[Json]:
+    return [hook for found in cluster.get("validatingwebhookconfigurations")["items"] for hook in found["webhooks"]]
+
+
 def assert_works(cluster: Cluster) -> None:
     """The webhook decides, and each node reaches a new service by its name, which needs its kube-proxy and CoreDNS to follow the API."""
     eventually("the webhook", lambda: is_enforced(cluster))
@@ -103,6 +107,7 @@ def assert_works(cluster: Cluster) -> None:
     shown, nodes = cluster.show(), cluster.nodes()
     assert (shown["master_count"], shown["master_count"] + shown["node_count"]) == (len(cluster.nodes("master")), len(nodes)), shown
     version = json.loads(cluster.kubectl("get", "--raw", "/version"))["gitVersion"]
+    eventually("the webhooks to be the user's", lambda: not any(hook.get("matchConditions") for hook in webhooks(cluster)))
     eventually("the true version", lambda: cluster.show()["coe_version"] == version)
 
 

@@ -12,7 +12,7 @@ from keystoneauth1.exceptions import BadRequest, Conflict, Forbidden
 import drawn
 import lived_in
 import members
-from cloud import MEMBERS, OUTSIDE, WORK, Cluster, PrivateCluster, Tenant, etcd_members, eventually, log, machines
+from cloud import MEMBERS, OUTSIDE, WORK, Cluster, PrivateCluster, Tenant, etcd_members, eventually, machines, run
 from maintenance import nodes, restore_from, take_snapshot
 
 demo, admin = Tenant("demo"), Tenant("admin")
@@ -30,6 +30,7 @@ def template(cluster: Cluster, image: str) -> str:
 def create(cluster: Cluster, masters: int) -> None:
     cluster.create(template(cluster, "kubernetes-previous"), "--master-count", str(masters), "--node-count", "1")
     cluster.configure()
+    cluster.wait_healthy()
     lived_in.deploy(cluster)
     lived_in.assert_works(cluster)
 
@@ -85,9 +86,7 @@ def rotate_and_restore() -> None:
 
 def upgrade_with_webhook() -> None:
     """The only master is replaced while the webhook decides on Nodes too."""
-    single.apply(lived_in.webhook(single, "nodes", ["nodes"]))
     single.change("cluster", "upgrade", "single", template(single, "kubernetes"))
-    single.kubectl("delete", "validatingwebhookconfiguration", "nodes")
     lived_in.assert_works(single)
     for name in ("daemonset/kube-proxy", "configmap/kubeadm-config"):
         assert "v1.34.0" in json.dumps(single.get("-n", "kube-system", name)), name
@@ -96,7 +95,8 @@ def upgrade_with_webhook() -> None:
 
 def restore_with_dead_webhook() -> None:
     """The snapshot has a webhook whose service is missing. After the upgrade, etcd's own image has no program that restores."""
-    single.apply(lived_in.webhook(single, "dead", ["clusterroles", "clusterrolebindings", "roles", "rolebindings"], service="missing"))
+    resources = ["clusterroles", "clusterrolebindings", "roles", "rolebindings", "nodes"]
+    single.apply(lived_in.webhook(single, "dead", resources, service="missing"))
     snapshot = take_snapshot(single)
     single.kubectl("delete", "validatingwebhookconfiguration", "dead")
     restore_from(single, snapshot)
@@ -259,11 +259,17 @@ def old_ledger() -> None:
     members.restore(backup)
     eventually("the cluster to be held", lambda: is_held(dry_run=True))
     assert is_held(dry_run=False) and (nodes(triple), pool()) == before
-    log(str(admin.magnum("POST", f"/clusters/{triple.show()['uuid']}/actions/resync")))
+    resync = [str(MEMBERS / "jeroboam"), "cluster", "resync", "triple"]
+    plan = run("env", "OS_CLOUD=demo", *resync, "--plan")
+    assert all(server in plan for server in triple.servers("master").values()) and is_held(dry_run=True), plan
+    assert run("env", "OS_CLOUD=demo", *resync).endswith("The records match the cloud.")
     eventually("the resync", lambda: triple.show()["status"].endswith("_COMPLETE") and not is_held(dry_run=True))
     assert (nodes(triple), pool()) == before
     triple.change("cluster", "resize", "triple", str(count + 1))
     assert before[0].items() < nodes(triple).items() and pool() == before[1] and len(before[1]) == 3
+    # The restored members lack the adopted masters' secrets, as the plan has said.
+    assert "replace it before the next CA rotation" in plan
+    assert "would not follow" in triple.change("ca", "rotate", "triple", status="UPDATE_FAILED")["status_reason"]
     lived_in.assert_works(triple)
 
 
@@ -328,7 +334,7 @@ STEPS = [
     spread_masters,
     without_octavia,
     master_after_failed_upgrade,
-    old_ledger,
     drawn_triple,
+    old_ledger,
     delete_triple,
 ]

@@ -74,6 +74,13 @@ impl<'a> Pacer<'a> {
         }
     }
 
+    /// Lets the next report replace the last one at once, because that would mislead.
+    pub(crate) fn outdate_report(&mut self) {
+        if self.renewal.progress.is_some() {
+            self.progress_at = Instant::now();
+        }
+    }
+
     /// Asks a provisioner that is still working for its progress and records it, if a report is due.
     pub(crate) async fn follow(&mut self, desired: &DesiredCluster) -> Pending {
         let began = Instant::now();

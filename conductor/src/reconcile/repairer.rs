@@ -69,10 +69,6 @@ impl Repairer {
             Ok(Err(error)) => tracing::warn!(cluster = %desired.id, %error, "failed to check the cloud for drift"),
             Err(_) => tracing::debug!(cluster = %desired.id, "the lease expired during a repair"),
         }
-        let announce = shared.caller(desired.id, epoch, "repair").makes(provisioner.announce_members(desired));
-        if let Ok(Err(error)) = Box::pin(shared.lease.guard(hold, announce)).await {
-            tracing::warn!(cluster = %desired.id, %error, "failed to tell a cluster where the members are");
-        }
         Ok(true)
     }
 }

@@ -30,7 +30,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    cluster,
+    cluster, deadline,
     error::TaskError,
     reconcile::{
         cluster_view::{ClusterView, Scope},
@@ -530,8 +530,7 @@ impl Worker {
         let times = self.pauses.get(&operation.id).map_or(0, |(_, times)| *times);
         let pause = retry::pause(times + 1, error.retry_after(), &*self.shared.rng);
         // This error is not recorded, so the deadline's own reason would lack it.
-        let left = Duration::from_millis(operation.deadline_ms.saturating_sub(self.shared.handle.now_ms()));
-        let is_last = operation.subject() == Subject::Cluster && operation.deadline_ms != 0 && left < pause + drivers::limit::LOOK;
+        let is_last = operation.subject() == Subject::Cluster && deadline::is_near(operation, self.shared.handle.now_ms(), pause);
         if error.is_final() || times >= self.shared.settings.attempts || is_last {
             let details = EndDetails { reason: Some(error.to_string()), failure: error.failure(), seen: None };
             return self.end(operation, State::Failed, details).await;
@@ -543,8 +542,7 @@ impl Worker {
 
     /// Lets a master's replacement wait for the next poll. If that comes too late, it fails with a cause, which the deadline would lack.
     async fn await_poll(&self, operation: &Operation) -> Result<Instant, TaskError> {
-        let left = Duration::from_millis(operation.deadline_ms.saturating_sub(self.shared.handle.now_ms()));
-        if operation.deadline_ms != 0 && Instant::now() + left < self.poller.due() + drivers::limit::LOOK {
+        if deadline::is_near(operation, self.shared.handle.now_ms(), self.poller.due().saturating_duration_since(Instant::now())) {
             let reason = Some("timed out waiting for the state of the other masters: the cluster's API does not respond".to_owned());
             self.end(operation, State::Failed, EndDetails { reason, failure: Failure::Late, seen: None }).await?;
         }

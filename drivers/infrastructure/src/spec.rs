@@ -111,6 +111,13 @@ pub struct NodeId {
     pub index: u64,
 }
 
+impl NodeId {
+    /// The name by which users and Kubernetes know the node. `Display` gives the suffix of its resources' names.
+    pub fn name(&self) -> String {
+        format!("{}-{:06}", self.group, self.index)
+    }
+}
+
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.group, self.index)

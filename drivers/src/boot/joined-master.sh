@@ -123,7 +123,7 @@ boot() {
         touch "$folder/joined"
     fi
     await 300 "the API server" api_is_ready "$ADDRESS"
-    [ ! -s "$folder/tunnel.token" ] || daemon tunnel keep_tunnel
+    start_tunnel
     [ "$POD_NETWORK" != built-in ] || allow_listing_nodes
     daemon renewal renew_expiring_certificates
     [ ! -s "$folder/addons" ] || daemon addons keep_addons

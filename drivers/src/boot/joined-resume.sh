@@ -39,6 +39,8 @@ resume_control_plane() {
     [ -d /var/lib/etcd/member ] || fail "the only master has lost its etcd data"
     start_watching_roles
     run_kubeadm init --config "$folder/init.yaml" --skip-phases upload-config,upload-certs,mark-control-plane,bootstrap-token,addon,show-join-command
+    # The owner may have to exempt the Node from webhooks (native/admission.rs).
+    start_tunnel
     register_again
     # With the CA of an older snapshot, kube-proxy keeps a pod network's chart, and so this boot, from starting. The owner restarts the rest.
     has_own_ca || (await 120 "the publication of the CA" pods_get_both_cas &&

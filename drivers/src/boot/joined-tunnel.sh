@@ -48,3 +48,5 @@ keep_tunnel() {
         sleep 1
     done
 }
+
+start_tunnel() { [ ! -s "$folder/tunnel.token" ] || systemctl is-active -q jeroboam-tunnel || daemon tunnel keep_tunnel; }

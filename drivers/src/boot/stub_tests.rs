@@ -222,3 +222,18 @@ fn a_node_with_a_long_name_can_request_a_certificate() {
     let output = Command::new("/bin/bash").args(["-c", &script]).current_dir(&directory).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), format!("subject=CN=system:node:{name},O=system:nodes\n"), "{output:?}");
 }
+
+#[test]
+fn a_joining_master_rewrites_the_voters_of_an_etcd_that_may_have_stale_learners() {
+    let member =
+        |id: u32, rest: &str| format!(r#"{{"ID":"{id}","name":"m{id}","peerURLs":["https://m{id}:2380"],"clientURLs":["c"]{rest}}}"#);
+    let members = format!(r#"{{"members":[{},{},{}]}}"#, member(1, ""), member(2, r#","isLearner":true"#), member(3, ""));
+    for (version, rewritten) in [("3.5.21", &[1, 3][..]), ("3.5.24", &[]), ("3.6.4", &[])] {
+        let node = Node::with(&[]);
+        node.stub("curl", &format!(r#"case "$*" in */version) echo '{{"etcdserver":"{version}"}}' ;; */list*) echo '{members}' ;; esac"#));
+        assert!(node.call(&[COMMON, include_str!("joined-master.sh")], "pki=pki rewrite_etcd_voters peer"));
+        let calls = node.read("calls");
+        let bodies = Vec::from_iter(calls.lines().filter_map(|call| Some(call.split_once("/member/update -d ")?.1)));
+        assert_eq!(bodies, Vec::from_iter(rewritten.iter().map(|id| format!(r#"{{"ID": "{id}", "peerURLs":["https://m{id}:2380"]}}"#))));
+    }
+}

@@ -65,6 +65,8 @@ pub(crate) enum Payload {
     Apply(Value),
     /// A JSON merge patch.
     Merge(Value),
+    /// A strategic merge patch, which merges the items of lists by their names.
+    Strategic(Value),
 }
 
 impl Payload {
@@ -73,6 +75,7 @@ impl Payload {
             Self::Nothing => (None, None),
             Self::Object(value) => (Some("application/json"), Some(value)),
             Self::Apply(value) => (Some("application/apply-patch+yaml"), Some(value)),
+            Self::Strategic(value) => (Some("application/strategic-merge-patch+json"), Some(value)),
             Self::Merge(value) => (Some("application/merge-patch+json"), Some(value)),
         }
     }

@@ -123,8 +123,10 @@ impl KubernetesEngine {
         let api_problem = Some(self.readiness().await?).filter(|readiness| readiness != "ok").map(|text| observe::shortened(&text));
         let mut nodes = list_all(&self.client, NODES, cordon::LISTED, |node| Some(cordon::engine_node(node))).await?;
         // No change may count on a master whose etcd is down.
-        let failed = if self.checks_system { system::failed_etcd(&self.client).await? } else { Vec::new() };
-        nodes.iter_mut().for_each(|node| node.ready &= !failed.contains(&node.name));
+        if self.checks_system {
+            let etcd = system::EtcdPods::read(&self.client).await?;
+            nodes.iter_mut().for_each(|node| node.ready &= !etcd.has_failed(&node.name));
+        }
         Ok(NodeReport { api_problem, nodes })
     }
 

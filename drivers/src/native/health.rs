@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 
 use certificates::CertificateAuthority;
 use futures::future::join_all;
-use infrastructure::Inspection;
+use infrastructure::{Inspection, spec::NodeId};
 use openstack::Collection;
 
 use super::{
     audit, definition,
     progress::summary,
-    slots,
     state::{self, Boot, HEAD, Head, Slot, State},
     step::Step,
 };
@@ -64,20 +63,22 @@ impl State {
 
 impl Step<'_> {
     /// Updates the findings. Returns whether another round should follow soon.
-    pub(super) async fn check_health(&mut self, inspection: &Inspection, rounds: u32) -> bool {
+    pub(super) async fn check_health(&mut self, inspection: &Inspection, updated: Result<(), Error>, has_api: bool, rounds: u32) -> bool {
         let unread = || summary(inspection.repairs.iter().filter_map(|result| Some(result.as_ref().err()?.to_string())), "; ");
         self.state.note("warning.cloud", inspection.is_partial.then(|| format!("not all resources could be checked: {}", unread())));
         if inspection.balancer.is_none() || inspection.lacks_balancer || (rounds >= PATIENT_ROUNDS && !inspection.is_partial) {
             self.state.note(BALANCER, inspection.balancer.clone());
         }
-        let crowded = summary(inspection.on_one_host.iter().map(|id| slots::name(&id.group, id.index)), ", ");
+        let crowded = summary(inspection.on_one_host.iter().map(NodeId::name), ", ");
         self.state.note("warning.placement", (!crowded.is_empty()).then(|| format!("{crowded} run on one host; replace all but one")));
         self.state.note(model::cluster::change::DIVERGENCE, definition::divergence(self.desired, &self.state));
         let is_booting = self.state.masters().any(|slot| slot.boot == Boot::Waiting);
-        let failure = if is_booting || !self.api_is_ready().await { None } else { self.check_etcd().await.err() };
-        let is_unsure = failure.is_some() || inspection.is_partial || inspection.balancer.is_some();
+        let failure = if is_booting || !has_api { None } else { self.check_etcd().await.err() };
+        let is_unsure = failure.is_some() || updated.is_err() || inspection.is_partial || inspection.balancer.is_some();
         let failure = failure.filter(|_| rounds >= PATIENT_ROUNDS);
         self.state.note("warning.etcd", failure.map(|error| format!("its members could not be checked: {:.300}", error.to_string())));
+        let failure = updated.err().filter(|_| rounds >= PATIENT_ROUNDS);
+        self.state.note("warning.upkeep", failure.map(|error| format!("an update is being retried: {:.300}", error.to_string())));
         is_unsure
     }
 

@@ -13,7 +13,6 @@ use openstack::{Collection, glance, nova};
 use super::{
     progress::summary,
     resolve::{self, failed},
-    slots,
     snapshot::KnownNodes,
     state::{Boot, Machine, Restore, Slot, State},
     step::Step,
@@ -110,7 +109,7 @@ impl Step<'_> {
             staying: &Vec::from_iter(before.staying(&leaving).map(|slot| slot.id.clone())),
             has_served: before.masters().any(|slot| slot.boot == Boot::Up && leaving.contains(&slot.id)),
         };
-        let names = summary(leaving.iter().map(|id| slots::name(&id.group, id.index)), ", ");
+        let names = summary(leaving.iter().map(NodeId::name), ", ");
         let reviewed = Reconciler::new(&self.session, &self.cluster).review(retirement, &self.state.ledger).await;
         reviewed.map_err(|objection| match objection {
             Objection::Transient(reason) => Error::Busy { reason: format!("cannot give up {names} yet: {reason}"), retry_after: RETRY },
@@ -191,6 +190,13 @@ impl Step<'_> {
     }
 
     pub(super) async fn remove_surplus_masters(&mut self, nodes: &[String], half: Half) -> Result<(), Error> {
+        // Stopping halfway would leave an even number.
+        if half == Half::Prepare && self.surplus_masters() > 1 && self.state.masters().any(|slot| slot.is_among(nodes)) {
+            let mut all = Vec::from_iter(self.state.masters());
+            all.sort_by_key(|slot| (slot.is_among(nodes), slot.boot != Boot::Up));
+            let surplus = Successors::from_iter(all.iter().rev().take(self.surplus_masters()).map(|slot| (slot.id.clone(), None)));
+            self.review(&surplus).await?;
+        }
         for slot in Vec::from_iter(self.state.masters().filter(|slot| slot.is_among(nodes)).take(self.surplus_masters()).cloned()) {
             let successors = Successors::from([(slot.id.clone(), None)]);
             let clearance = self.review(&successors).await?;
@@ -244,7 +250,8 @@ impl Step<'_> {
             checked => checked?,
         }
         let (operation, prefix) = (self.state.head.operation.clone(), store::prefix(snapshot, snapshot.attempts));
-        self.state.head.restore = Some(Restore { operation, prefix, parts: contents.parts, is_pending: true, has_stale_workers: true });
+        self.state.head.restore =
+            Some(Restore { operation, prefix, parts: contents.parts, is_pending: true, has_stale_workers: true, is_unfinished: true });
         self.give_up(successors, clearance)
     }
 

@@ -1,6 +1,6 @@
 //! Keeps running clusters in touch with members whose `api_url`, `node_ca_file` or `api_cidr` has changed.
 //!
-//! The first two are published in an annotation of kubeadm's ConfigMap `kubelet-config`, which every node may read already. Whoever can
+//! The first two are published in an annotation of kubeadm's ConfigMap `kubelet-config`, which every node may read already. A user who can
 //! write it configures the kubelets too, so it grants nothing new. `boot/joined-members.sh` is the node's side.
 
 use std::collections::BTreeSet;
@@ -12,12 +12,12 @@ use openstack::{Collection, Session};
 use serde_json::json;
 
 use super::{
-    Native, Settings,
+    Settings,
     api::Api,
-    owner,
     state::{Config, State},
+    step::Step,
 };
-use crate::{desired::DesiredCluster, error::Error, kubernetes::client::Payload, limit};
+use crate::{error::Error, kubernetes::client::Payload, limit};
 
 const CONFIG_MAP: &str = "/api/v1/namespaces/kube-system/configmaps/kubelet-config";
 const ANNOTATION: &str = "jeroboam.members";
@@ -66,16 +66,13 @@ async fn admit(session: &Session, state: &State, config: &Config, range: &str) -
     Ok(())
 }
 
-impl Native {
-    /// Admits the members to the cluster's load balancer, and tells its nodes where they are. Neither waits for the other's success.
-    pub(super) async fn announce(&self, cluster: &DesiredCluster) -> Result<(), Error> {
-        let mut state = owner::read(cluster).await?;
-        let session = self.session_of(cluster, &mut state).await;
-        let Some(config) = state.config.as_ref().filter(|_| state.head.initialized) else { return Ok(()) };
-        let admitted = limit::with_timeout(limit::LOOK, "update the listener", async {
-            let admitted = admit(&*session?, &state, config, &self.settings.cloud.api_cidr).await;
+impl Step<'_> {
+    /// Admits the members to the cluster's load balancer.
+    pub(super) async fn admit_members(&self) -> Result<(), Error> {
+        let call = async {
+            let admitted = admit(&self.session, &self.state, self.state.require_config()?, &self.settings.cloud.api_cidr).await;
             admitted.map_err(|error| Error::from_openstack("failed to admit api_cidr to the load balancer", &error))
-        });
-        admitted.await.and(publish(&self.settings, &Api::new(&self.settings, cluster, &state).await?).await)
+        };
+        limit::with_timeout(limit::LOOK, "update the listener", call).await
     }
 }

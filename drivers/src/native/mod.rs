@@ -20,6 +20,8 @@
 //! * A worker that has booted is removed only if the conductor names it, or its group has too many.
 //! * A node that has failed ends only the operations that wait for it.
 
+mod admission;
+mod aftermath;
 mod api;
 mod api_server;
 mod audit;
@@ -401,10 +403,6 @@ impl Provisioner for Native {
 
     async fn finish_restore(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         Box::pin(self.restart_restored_pods(mark, cluster)).await
-    }
-
-    async fn announce_members(&self, cluster: &DesiredCluster) -> Result<(), Error> {
-        Box::pin(self.announce(cluster)).await
     }
 
     async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {

@@ -186,6 +186,16 @@ impl State {
         Ok(self.head.restarts.insert(restarts).waiting.is_none())
     }
 
+    /// Makes one pass after a restore. The inner result is that of [`Self::restart_pods`].
+    pub(super) async fn restart_restored_pods(&mut self, api: &Api<'_>, operation: &str) -> Result<Result<bool, Error>, Error> {
+        let (authority, store) = (api.desired.authorities.open(Purpose::Cluster).await?, api.desired.ledger.store()?);
+        // Each master has its own renewed certificate of an expired CA.
+        let ca = (!authority.has_expired(store.wall_ms())).then(|| authority.certificate_pem());
+        let restarted = self.restart_pods(api, operation, ca, store.now_ms()).await;
+        self.head.restore.iter_mut().for_each(|restore| restore.is_unfinished &= matches!(restarted, Ok(false)));
+        Ok(restarted)
+    }
+
     /// Describes the restarts that an operation is waiting for.
     pub(super) fn awaited_restarts(&self, operation: &str) -> Option<String> {
         let restarts = self.head.restarts.as_ref().filter(|restarts| restarts.operation == operation)?;
@@ -196,12 +206,10 @@ impl State {
 impl Native {
     /// Makes one call of the last part of a restore. The snapshot's pods may have started with the CA of its time.
     pub(super) async fn restart_restored_pods(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
-        let (owner, store) = (Owner::load(cluster, mark.epoch, &self.settings).await?, cluster.ledger.store()?);
-        let (mut state, authority) = (owner.state(), cluster.authorities.open(Purpose::Cluster).await?);
+        let owner = Owner::load(cluster, mark.epoch, &self.settings).await?;
+        let mut state = owner.state();
         let api = Api::new(&self.settings, cluster, &state).await?;
-        // Each master has its own renewed certificate of an expired CA.
-        let ca = (!authority.has_expired(store.wall_ms())).then(|| authority.certificate_pem());
-        let restarted = state.restart_pods(&api, &mark.operation.to_string(), ca, store.now_ms()).await;
+        let restarted = state.restart_restored_pods(&api, &mark.operation.to_string()).await?;
         let has_rotated = owner.save(state, None).await?.head.rotation.is_some();
         match restarted {
             Ok(false) => return Ok(Progress::Working { poll_after: POLL }),

@@ -117,8 +117,8 @@ impl Resync<'_> {
                 let mut slot = Slot::new(id.clone(), self.machine(id, server).await?, String::new());
                 let part = |role: fn(NodeId) -> Role| self.step.state.ledger.live(&role(id.clone())).and_then(|entry| entry.id.clone());
                 (slot.server, slot.port, slot.stage) = (part(Role::Server), part(Role::Port), Stage::Running);
-                // This keeps the servers' order, which tells the newest master.
-                slot.running_ms = Some(self.step.now_ms.saturating_add(server.serial));
+                // This keeps the servers' order, which tells the newest master. One whose boot is only assumed must not pass on its image.
+                slot.running_ms = Some(self.known.as_ref().map_or(0, |_| self.step.now_ms).saturating_add(server.serial));
                 slot.predecessors = recorded.iter().flat_map(|old| old.predecessors.iter().chain(&old.addresses.fixed)).cloned().collect();
                 slot.boot = if self.known.is_none() { Boot::Up } else { Boot::Waiting };
                 self.notes.push(format!("{} has the server {}; replace it before the next CA rotation", slot.name(), server.id));

@@ -101,14 +101,24 @@ impl State {
         Ok(())
     }
 
+    /// Fails if a node would not follow. Replacing it needs a valid CA, so a renewal goes to the other nodes first.
     fn open_rotation_tokens(&mut self) -> Result<(), Error> {
-        // A worker that has never booted is removed by the next change.
-        for slot in self.slots.values().filter(|slot| slot.is_master() || slot.boot == Boot::Up) {
-            let unreachable = || Error::Refused(format!("cannot rotate the CA: {} would not follow; replace that node first", slot.name()));
-            let follower = Follower::new(slot.id.clone(), String::new());
-            self.followers.entry(slot.claim.clone().ok_or_else(unreachable)?).or_insert(follower);
+        for (claim, node) in self.slots.values().filter_map(|slot| Some((slot.claim.clone()?, slot.id.clone()))) {
+            self.followers.entry(claim).or_insert(Follower::new(node, String::new()));
         }
-        Ok(())
+        // A worker that has never booted is removed by the next change.
+        let lost = self.slots.values().find(|slot| slot.claim.is_none() && (slot.is_master() || slot.boot == Boot::Up));
+        let (Some(lost), renews) = (lost, self.head.rotation.as_ref().is_some_and(|rotation| rotation.renewed.is_some())) else {
+            return Ok(());
+        };
+        let remedy = match renews {
+            true if self.masters().filter(|slot| slot.claim.is_none()).count() > 1 || self.is_permanent(lost) => {
+                "replace that node first or, if the API is down, restore a snapshot"
+            }
+            true if !self.trusts_both_cas() => return Ok(()),
+            _ => "replace that node first",
+        };
+        Err(Error::Refused(format!("cannot rotate the CA: {} would not follow; {remedy}", lost.name())))
     }
 
     fn trusts_both_cas(&self) -> bool {

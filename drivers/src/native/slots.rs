@@ -20,7 +20,7 @@ pub(super) fn prefix(group: &NodeGroup) -> String {
 
 /// Returns a node's host name. Names sort numerically up to a million.
 pub(super) fn name(prefix: &str, index: u64) -> String {
-    format!("{prefix}-{index:06}")
+    NodeId { group: prefix.to_owned(), index }.name()
 }
 
 /// Returns the number of nodes that a group should have.

@@ -65,6 +65,9 @@ pub(super) struct Head {
     /// The failure after which the operation only takes its masters back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abort: Option<String>,
+    /// The last attempt to exempt booting nodes from admission webhooks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exempted_ms: Option<u64>,
     /// The region of all resources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
@@ -95,6 +98,9 @@ pub(super) struct Restore {
     /// Whether the workers that the snapshot lacks have yet to be replaced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_stale_workers: bool,
+    /// Whether the restored Nodes and pods have yet to be put in order.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unfinished: bool,
 }
 
 /// The properties of a group's servers that decide which pods fit.
@@ -238,7 +244,7 @@ impl Slot {
     }
 
     pub(super) fn name(&self) -> String {
-        super::slots::name(&self.id.group, self.id.index)
+        self.id.name()
     }
 
     pub(super) fn has_failed(&self) -> bool {

@@ -124,6 +124,7 @@ impl<'a> Step<'a> {
                 edited => edited?,
             }
         }
+        self.admit_booting_nodes().await;
         let mut poll_after = self.settings.cloud.poll;
         if self.state.head.settled_ms.is_some_and(|settled_ms| self.now_ms.saturating_sub(settled_ms) < RECHECK_MS) {
             self.save().await?;

@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     health::BALANCER,
+    members,
     state::{Boot, Head, State},
     step::{Purpose, Step},
 };
-use crate::error::Error;
+use crate::{error::Error, limit};
 
 /// Unfinished work gets a round after each of this many polls, and then ever more rarely.
 const QUICK_ROUNDS: u32 = 30;
@@ -39,6 +40,7 @@ impl State {
     fn is_unfinished(&self, now_ms: u64) -> bool {
         let is_changing = |state| matches!(state, EntryState::Intended | EntryState::Created | EntryState::Condemned);
         self.ledger.entries().any(|entry| is_changing(entry.state))
+            || self.head.restore.as_ref().is_some_and(|restore| restore.is_unfinished && !restore.is_pending)
             || self.slots.values().any(|slot| slot.boot == Boot::Waiting || self.fallback_ms(slot).is_some_and(|due_ms| due_ms <= now_ms))
     }
 }
@@ -52,15 +54,23 @@ impl Step<'_> {
         self.audit(true).await?;
         if self.refuse_if_held().is_err() || !self.state.head.initialized {
             self.state.head.upkeep = None;
-            return self.save().await.map(|()| Vec::new());
+            self.save().await?;
+            // Restored members may have moved, and a resync reads the cluster's Nodes.
+            let failure =
+                if self.state.head.initialized { self.admit_members().await.and(self.publish_members().await).err() } else { None };
+            return Ok(Vec::from_iter(failure.map(|error| error.to_string())));
         }
+        let has_dropped = self.drop_unbuilt_masters().await;
         let (spec, rounds) = (self.spec_of(&self.state)?, self.state.head.upkeep.map_or(0, |upkeep| upkeep.rounds));
         let inspection = Reconciler::new(&self.session, &self.cluster).repair(&spec, &self.state.ledger, self.now_ms).await;
-        let has_work = inspection.lacks_balancer || self.state.is_unfinished(self.now_ms);
+        let has_work = has_dropped || inspection.lacks_balancer || self.state.is_unfinished(self.now_ms);
         if has_work || self.state.ledger.entries().any(|entry| entry.state == EntryState::Abandoned) {
             self.finish_work().await?;
         }
-        let is_unsure = self.check_health(&inspection, rounds).await;
+        let (admitted, has_api) = tokio::join!(self.admit_members(), self.api_is_ready());
+        let restored = Box::pin(self.finish_stopped_restore(has_api)).await;
+        let updated = restored.and(if has_api { self.update_objects().await } else { Ok(()) });
+        let is_unsure = self.check_health(&inspection, admitted.and(updated), has_api, rounds).await;
         let backoff_ms = match has_work {
             true => Some(BACKOFF_MS * u64::from(rounds.saturating_sub(QUICK_ROUNDS))),
             false => is_unsure.then(|| BACKOFF_MS.saturating_mul(2_u64.saturating_pow(rounds))),
@@ -71,6 +81,15 @@ impl Step<'_> {
         self.save().await?;
         let results = inspection.repairs.into_iter();
         Ok(results.map(|result| result.map_or_else(|problem| problem.to_string(), |role| format!("repaired the {role}"))).collect())
+    }
+
+    async fn publish_members(&self) -> Result<(), Error> {
+        limit::with_timeout(limit::LOOK, "store api_url", members::publish(self.settings, &self.api().await?)).await
+    }
+
+    async fn update_objects(&self) -> Result<(), Error> {
+        let (webhooks, members) = tokio::join!(self.reconcile_webhooks(), self.publish_members());
+        webhooks.and(members)
     }
 
     async fn finish_work(&mut self) -> Result<(), Error> {

@@ -15,7 +15,7 @@ impl Run {
     pub(crate) fn must_succeed(&self, action: Action) -> bool {
         let site = self.site.lock();
         let is_irrelevant = |fault: &Action| match fault {
-            Action::DnsDown | Action::ProxyDown => true,
+            Action::DnsDown | Action::ProxyDown | Action::Webhook => true,
             Action::Budget => matches!(action, Action::Grow | Action::AddGroup | Action::ReplaceMaster | Action::MasterFlavor),
             Action::NoHost => {
                 !matches!(action, Action::WorkerFlavor | Action::MasterFlavor) && site.nodes().count() > site.masters().count()
@@ -80,6 +80,8 @@ impl Run {
         let shares_host = site.masters().map(|master| &master.host).collect::<BTreeSet<_>>().len() < site.masters().count();
         let claims = [
             (has_read_cloud && !site.balancer_is_sound(), "the load balancer is broken"),
+            (has_read_cloud && site.masters().any(|master| master.renewal_has_failed), "a master's certificate is about to expire"),
+            (has_read_cloud && site.webhook_is_changed(), "the user's webhook is still changed"),
             (has_read_cloud && shares_host && !self.summary().contains("host"), "masters share a host without a warning"),
             (site.masters().all(|master| cluster["coe_version"] != master.version), "no master has the version"),
             (is_complete && Some(site.nodes().count() as u64) != self.shown_size(), "the size is wrong"),

@@ -44,6 +44,9 @@ enum Command {
         /// Shrink at most this many failures
         #[arg(long, default_value_t = 5)]
         shrink: usize,
+        /// Only print the sequences, for a replay by another build
+        #[arg(long)]
+        print: bool,
     },
     /// Runs the sequences that have once failed
     Regressions,
@@ -58,8 +61,12 @@ fn main() -> Result<ExitCode> {
         tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env()).init();
     }
     match Command::parse() {
-        Command::Draw { from, count, steps, seconds, shrink } => {
+        Command::Draw { from, count, steps, seconds, shrink, print } => {
             let drawn = (from..).take(count).map(|seed| (format!("seed {seed}"), Sequence::draw(seed, steps)));
+            if print {
+                drawn.for_each(|(_, sequence)| println!("{sequence}"));
+                return Ok(ExitCode::SUCCESS);
+            }
             campaign(&Vec::from_iter(drawn), seconds.map_or(Duration::MAX, Duration::from_secs), shrink)
         }
         Command::Regressions => {

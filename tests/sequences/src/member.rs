@@ -12,10 +12,10 @@ use api::{App, Identity, Lookups, Policy, Tokens};
 use axum::{Router, body::Body};
 use bytes::Bytes;
 use conductor::Conductor;
-use drivers::{Registry, cloud, kubernetes::KubernetesConnector, native};
+use drivers::{Registry, cloud, kubernetes::KubernetesConnector, native, trust};
 use http_body_util::BodyExt;
 use model::{Command, command};
-use openstack::{Credentials, Scope, Session, User};
+use openstack::{Credentials, DomainRef, Scope, Session, User};
 use raft::{
     Addresses, Boot, backup,
     platform::{BoxedIo, Executor, Listener, Network, Platform, RandomSource},
@@ -138,6 +138,24 @@ impl Installation {
         Ok(())
     }
 
+    /// Kills the member, and makes its disk the only one of a new Raft group.
+    pub(crate) async fn recover(&mut self, member: &mut Member) -> Result<()> {
+        member.kill().await;
+        raft::recover(Store::open(self.disk.attach(), Expect::default())?, addresses(), self.platform.id()).await?;
+        self.restart(member, None).await
+    }
+
+    fn trusts(&self) -> trust::Keystone {
+        let domain = DomainRef::Id("trustees".to_owned());
+        let user = User::Name { name: "trustee-admin".to_owned(), domain: domain.clone() };
+        let administrator = Credentials::Password { user, password: openstack::Secret::new(PASSWORD), scope: Scope::Domain(domain) };
+        let (auth_url, roles) = (AUTH_URL.to_owned(), vec!["member".to_owned()]);
+        trust::Keystone::with_transport(
+            trust::Settings { auth_url, public_url: None, administrator, roles, authorities: None },
+            self.site.clone(),
+        )
+    }
+
     fn boot(&self, store: Store) -> Boot {
         Boot {
             store,
@@ -156,7 +174,7 @@ impl Installation {
             interface: openstack::Interface::Public,
             credentials: credentials("demo"),
             tenant_projects: true,
-            trust_nodes: drivers::trust::Recipients::AsNeeded,
+            trust_nodes: trust::Recipients::AsNeeded,
             authorities: None,
             node_authorities: None,
             poll: Duration::from_secs(3),
@@ -173,7 +191,9 @@ impl Installation {
             requests_per_second: NonZeroU32::MAX,
             concurrent_requests: 1000.try_into()?,
         };
-        let registry = Registry::new().with_provisioner(native::NAME, native::with_transport(settings, self.site.clone())?);
+        let registry = Registry::new()
+            .with_trusts(Arc::new(self.trusts()))
+            .with_provisioner(native::NAME, native::with_transport(settings, self.site.clone())?);
         Ok(registry.with_connector("kubernetes", Arc::new(KubernetesConnector::default())).with_dialer(Arc::new(self.site.clone())))
     }
 
@@ -202,7 +222,7 @@ impl Installation {
         let lookups =
             Lookups::new(Session::new(AUTH_URL, credentials("admin"), Arc::new(self.site.clone())), api::LookupSettings::default());
         let (catalog, lookups) = (drivers::registry::CATALOG, Some(Arc::new(lookups)));
-        let settings = api::Settings { catalog, keyring, lookups, snapshots: true, ..Default::default() };
+        let settings = api::Settings { catalog, keyring, lookups, snapshots: true, trusts: true, ..Default::default() };
         let token =
             |name, role| format!("[[token]]\ntoken = '{name}'\nproject_id = '{name}'\nuser_id = '{name}'\nroles = ['{role}', 'reader']\n");
         let identity = Identity::Tokens(Arc::new(Tokens::parse(&(token("demo", "member") + &token("admin", "admin")))?));

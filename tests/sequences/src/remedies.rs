@@ -81,8 +81,13 @@ impl Run {
                 Action::ReplaceMaster
             }
             _ if !has_quorum => Action::RestoreSnapshot,
+            _ if !api_works && says("the CA has expired") && (kind != "cluster.rotate" || round.is_multiple_of(2)) => Action::RotateCa,
+            _ if !api_works && reason.contains("restore a snapshot") => Action::RestoreSnapshot,
             _ if !api_works || says("[load_balancer") => return Ok(None),
             _ if says("rotate the CA again") || reason.contains("rotate the CA again") => Action::RotateCa,
+            _ if refusal.contains("first resize default-master") => {
+                return Ok(Some((Action::MasterCount, requests::resize(&self.member, "default-master", |count| count, None).await?)));
+            }
             _ if refusal.contains("unfinished upgrade") || refusal.contains("cannot upgrade") => Action::Upgrade,
             Some(node) if refusal.is_empty() || round.is_multiple_of(2) => {
                 return Ok(requests::replace(&self.member, node, 0).await?.map(|request| (Action::ReplaceMaster, request)));

@@ -23,7 +23,10 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
         });
         ("POST /v1/clustertemplates", body)
     };
-    let labels = json!({"node_drain_timeout": "20", "node_ready_timeout": "40", "cloud_provider_enabled": "false"});
+    let labels = json!({
+        "node_drain_timeout": "20", "node_ready_timeout": "40", "cloud_provider_enabled": "false",
+        "maintenance_window": "00:00-23:59",
+    });
     let mut cluster =
         json!({"name": "shop", "cluster_template_id": "old", "master_count": 3, "node_count": 1, "create_timeout": 5, "labels": labels});
     match shape {
@@ -79,6 +82,22 @@ pub(crate) async fn on_operation(member: &Member, verb: &str) -> Result<Request>
     Ok((format!("POST /v1/operations/{}/{verb}", text(&last_operation(member).await?["operation"])), Value::Null))
 }
 
+/// Returns the snapshots that are ready, the newest first.
+async fn snapshots(member: &Member) -> Result<Vec<String>> {
+    let all = member.get(&format!("{CLUSTER}/snapshots")).await?;
+    let ready = items(&all["snapshots"]).iter().filter(|snapshot| snapshot["status"] == "READY");
+    Ok(ready.map(|snapshot| text(&snapshot["uuid"]).to_owned()).collect())
+}
+
+/// Starts a fleet upgrade from the cluster's template, and returns the request line that stops it.
+pub(crate) async fn start_fleet(member: &Member, cluster: &Value, choice: usize) -> Result<String> {
+    let entry = format!("/v1/jeroboam/catalog/{}", text(&cluster["cluster_template_id"]));
+    let successor = member.get(&format!("/v1/clustertemplates/{}", ["new", "patched", BROKEN][choice % 3])).await?;
+    member.send(&format!("PUT {entry}"), &json!({"state": "deprecated", "successor": successor["uuid"]}), false).await?;
+    member.send(&format!("POST {entry}/upgrade"), &json!({}), false).await?;
+    Ok(format!("DELETE {entry}/upgrade"))
+}
+
 /// Returns `None` if the action is no request, or has no target.
 pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice: usize) -> Result<Option<Request>> {
     let other_flavor = |field: &str| FLAVORS.iter().map(|(name, _)| *name).filter(|name| cluster[field] != *name).nth(choice % 2);
@@ -89,6 +108,13 @@ pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice:
         Action::ReplaceMaster => return replace(member, "master", choice).await,
         Action::AddGroup => (format!("POST {CLUSTER}/nodegroups"), json!({"name": "extra", "node_count": 1})),
         Action::DeleteGroup => (format!("DELETE {CLUSTER}/nodegroups/extra"), Value::Null),
+        Action::UpgradeGroup => act("upgrade", json!({"cluster_template": cluster["cluster_template_id"], "nodegroup": "extra"})),
+        Action::NodeLabels => (
+            format!("PATCH {CLUSTER}/nodegroups/default-worker"),
+            json!([{"op": "add", "path": "/node_labels/tier", "value": choice.to_string()}]),
+        ),
+        Action::AddOn => patch(["/labels/metrics_server_enabled", "/labels/cinder_csi_enabled"][choice % 2], (choice < 4).to_string()),
+        Action::RotateTrust => (format!("PATCH /v1/credentials/{}", text(&cluster["uuid"])), Value::Null),
         Action::WorkerFlavor => patch("/flavor_id", other_flavor("flavor_id")),
         Action::MasterFlavor => patch("/master_flavor_id", other_flavor("master_flavor_id")),
         Action::MasterCount => resize(member, "default-master", |count| if count == 1 { 3 } else { 1 }, None).await?,
@@ -97,9 +123,12 @@ pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice:
         Action::UpgradeToBroken => upgrade(BROKEN),
         Action::RotateCa => (format!("PATCH /v1/certificates/{}", text(&cluster["uuid"])), Value::Null),
         Action::RestoreSnapshot => {
-            let all = member.get(&format!("{CLUSTER}/snapshots")).await?;
-            let ready = items(&all["snapshots"]).iter().filter(|snapshot| snapshot["status"] == "READY").cycle().nth(choice);
-            return Ok(ready.map(|snapshot| act("restore", json!({"snapshot": snapshot["uuid"]}))));
+            return Ok(snapshots(member).await?.iter().cycle().nth(choice).map(|snapshot| act("restore", json!({"snapshot": snapshot}))));
+        }
+        // The first snapshot stays, as the last remedy. Every backup of the members knows it.
+        Action::DeleteSnapshot => {
+            let delete = |snapshot| (format!("DELETE {CLUSTER}/snapshots/{snapshot}"), Value::Null);
+            return Ok(snapshots(member).await?.iter().rev().skip(1).cycle().nth(choice).map(delete));
         }
         Action::Undo if text(&last_operation(member).await?["kind"]).contains("upgrade") => upgrade(text(&cluster["cluster_template_id"])),
         Action::Undo => patch("/master_flavor_id", cluster["master_flavor_id"].clone()),

@@ -136,6 +136,14 @@ impl Run {
                 (self.is_disturbed, self.has_failed) = (true, true);
             }
             Action::RestartMember => self.installation.restart(&mut self.member, None).await?,
+            Action::RecoverMember => self.installation.recover(&mut self.member).await?,
+            Action::FleetUpgrade => self.upgrade_fleet(choice).await?,
+            Action::CaExpires => {
+                self.await_idle().await?;
+                self.is_disturbed = true;
+                let site = self.site.lock();
+                site.clock.skip_days(site.ca_days_left().map_or(0, |days| days + 2));
+            }
             Action::HourPasses => self.skip(Duration::from_secs(3700)).await?,
             Action::YearsPass => {
                 self.await_idle().await?;
@@ -152,6 +160,17 @@ impl Run {
             }
         }
         Ok("done".to_owned())
+    }
+
+    /// The cluster's maintenance window is its consent to the pause of an only master.
+    async fn upgrade_fleet(&mut self, choice: usize) -> Result<()> {
+        self.await_idle().await?;
+        let stop = requests::start_fleet(&self.member, &self.cluster, choice).await?;
+        if self.site.lock().masters().count() <= 1 {
+            self.permit((true, self.permissions.1));
+        }
+        self.wait(4 * TICK).await?;
+        self.member.send(&stop, &Value::Null, false).await.map(drop)
     }
 
     async fn back_up(&mut self) -> Result<()> {

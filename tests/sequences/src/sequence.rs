@@ -1,6 +1,6 @@
 //! Sequences of steps: how a seed draws one, and their text form.
 
-use std::{fmt, str::FromStr};
+use std::{fmt, ops::RangeInclusive, str::FromStr};
 
 use anyhow::{Context, Error, Result, anyhow};
 use clap::ValueEnum;
@@ -27,7 +27,12 @@ pub(crate) enum Action {
     ReplaceWorker,
     AddGroup,
     DeleteGroup,
+    UpgradeGroup,
+    NodeLabels,
     WorkerFlavor,
+    // Those that replace no node.
+    AddOn,
+    RotateTrust,
     // Those that reach the masters.
     ReplaceMaster,
     MasterFlavor,
@@ -43,13 +48,17 @@ pub(crate) enum Action {
     Cancel,
     Pause,
     Snapshot,
+    DeleteSnapshot,
+    FleetUpgrade,
     BackUpMembers,
     RestoreMembers,
+    RecoverMember,
     RestartMember,
     Resync,
     ResetStatus,
     HourPasses,
     YearsPass,
+    CaExpires,
     EndFaults,
     // Faults, which last until `EndFaults`.
     TightQuota,
@@ -66,11 +75,13 @@ pub(crate) enum Action {
     DnsDown,
     ProxyDown,
     Budget,
+    Webhook,
     LockMaster,
     // Accidents and users' edits, whose effects stay.
     WorkerDies,
     MasterDies,
     EtcdCrashes,
+    RenewalFails,
     MoveFloatingIp,
     SnapshotVolumes,
     DeleteBalancer,
@@ -114,6 +125,8 @@ pub(crate) struct Sequence {
 
 impl Sequence {
     /// Two pairs of adjacent steps follow from the seed's number, so consecutive seeds cover all ordered pairs. The rest is random.
+    ///
+    /// Independent steps rarely leave an operation half done, so two in three sequences open with that, and a further request.
     pub(crate) fn draw(seed: usize, length: usize) -> Self {
         let (mut random, all) = (RandomSource::seeded(seed as u64), Action::value_variants());
         let mut below = |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap_or_default() % end.max(1);
@@ -122,7 +135,20 @@ impl Sequence {
         let requests = all.iter().filter(|action| action.starts_operation());
         let weighted: Vec<Action> = all.iter().chain(requests).chain(&frequent).chain(&frequent).copied().collect();
         let mut actions: Vec<Action> = (0..length).map(|_| weighted[below(weighted.len())]).collect();
-        for (half, pair) in actions.chunks_mut(length.div_ceil(2).max(1)).filter(|half| half.len() > 1).zip(2 * seed..) {
+        let kind = if length < 7 { 0 } else { below(3) };
+        let mut among = |range: RangeInclusive<Action>| {
+            let candidates = Vec::from_iter(weighted.iter().filter(|action| range.contains(action)));
+            *candidates[below(candidates.len())]
+        };
+        let (first, second) = (among(Action::ReplaceMaster..=Action::RestoreSnapshot), among(Action::ReplaceMaster..=Action::Retry));
+        let opening: &[Action] = match kind {
+            0 => &[],
+            1 => &[first, Action::Cancel, second],
+            _ => &[among(Action::TightQuota..=Action::LockMaster), first, second],
+        };
+        let (start, rest) = actions.split_at_mut(opening.len());
+        start.copy_from_slice(opening);
+        for (half, pair) in rest.chunks_mut(rest.len().div_ceil(2).max(1)).filter(|half| half.len() > 1).zip(2 * seed..) {
             // The factor is a prime, and spreads the pairs of a short run over all actions.
             let (at, pair) = (below(half.len() - 1), pair.wrapping_mul(1009));
             (half[at], half[at + 1]) = (all[pair / all.len() % all.len()], all[pair % all.len()]);

@@ -104,10 +104,12 @@ impl NodeChange<'_> {
                     return Err(Error::State(failed(snapshot.error.unwrap_or_default())));
                 }
                 // A user who deletes the snapshot does not want it.
-                _ => return Ok(()),
+                _ => break,
             }
             self.pacer.report("waiting for a snapshot of etcd").await;
             self.pacer.pause(SNAPSHOT_POLL).await?;
         }
+        self.pacer.outdate_report();
+        Ok(())
     }
 }

@@ -8,7 +8,7 @@ use drivers::{DesiredCluster, Error};
 use model::{id::OperationId, operation};
 use tokio::time::Instant;
 
-use crate::shared::Shared;
+use crate::{deadline, shared::Shared};
 
 /// The label that limits a drain, and its default in seconds.
 const DRAIN: (&str, u32) = ("node_drain_timeout", 600);
@@ -16,8 +16,6 @@ const DRAIN: (&str, u32) = ("node_drain_timeout", 600);
 const READINESS: (&str, u32) = ("node_ready_timeout", 900);
 /// The interval at which the engine is polled.
 const POLL: Duration = Duration::from_secs(2);
-/// A wait ends this many milliseconds before the operation's deadline, whose own message would not say what was waited for.
-const DEADLINE_MARGIN_MS: u64 = 20_000;
 
 /// One wait.
 pub(super) struct Wait {
@@ -65,6 +63,7 @@ impl Wait {
 /// Reads the deadline anew, because a pause moves it.
 async fn near_deadline(shared: &Shared, id: OperationId) -> bool {
     let Ok(view) = shared.view().await else { return false };
-    let deadline_ms = operation::query::by_id(&*view, id).ok().flatten().map_or(0, |operation| operation.deadline_ms);
-    deadline_ms != 0 && shared.handle.now_ms().saturating_add(DEADLINE_MARGIN_MS) >= deadline_ms
+    // A poll may make two calls.
+    let is_near = |operation| deadline::is_near(&operation, shared.handle.now_ms(), drivers::limit::LOOK);
+    operation::query::by_id(&*view, id).ok().flatten().is_some_and(is_near)
 }

@@ -83,13 +83,14 @@ pub(crate) fn review(request: Retirement<'_>, ledger: &Ledger, observation: &Obs
     for node in successors.iter().filter(|node| is_serving && ledger.held(node).next().is_some()) {
         let built = ledger.live(&Role::Server((*node).clone()));
         if built.is_some() && !is_up(&read(built, observation)?) {
-            return Err(Objection::Final(format!("the new server of {node} no longer runs")));
+            return Err(Objection::Final(format!("the new server of {} no longer runs", node.name())));
         }
     }
     for node in staying {
         if old.iter().any(is_up) && !is_up(&server(node)?) {
             return Err(Objection::Final(format!(
-                "the server of {node} does not run, so etcd could lose its quorum; replace that master first"
+                "the server of {} does not run, so etcd could lose its quorum; replace that master first",
+                node.name()
             )));
         }
     }
@@ -137,7 +138,7 @@ pub(crate) fn balancer_objection<'a>(
         let Some(address) = read(ledger.live(&Role::Port(node.clone())), observation)?.and_then(|port| port.address.clone()) else {
             continue;
         };
-        let describe = |state: &str| format!("the member {address} of {node} in the load balancer {id} {state}");
+        let describe = |state: &str| format!("the member {address} of {} in the load balancer {id} {state}", node.name());
         match members.get(&(address.clone(), settings.port)).map(|member| &member.health) {
             Some(Health::Ready) => {}
             Some(Health::Failed(state)) => return Err(Objection::Final(describe(state))),

@@ -140,7 +140,6 @@ async fn a_cluster_learns_the_members_new_url_ca_and_range() {
     });
     for _ in 0..2 {
         world.driver.repair(1, &world.desired).await.unwrap();
-        world.driver.announce_members(&world.desired).await.unwrap();
     }
     let published = api.with(|kubernetes| kubernetes.get(KUBELET_CONFIG));
     assert_eq!(published["metadata"]["annotations"]["jeroboam.members"], "https://new.test/v1/join bmV3IENB");

@@ -8,9 +8,9 @@ use std::{
 use rustls::{pki_types::UnixTime, time_provider::TimeProvider};
 use tokio::time::Instant;
 
-use super::Site;
+use super::{Site, nodes::Guest};
 
-const DAY_S: u64 = 86_400;
+pub(super) const DAY_S: u64 = 86_400;
 
 #[derive(Debug)]
 pub(crate) struct Clock {
@@ -33,7 +33,11 @@ impl Clock {
         self.offset_s.fetch_add(days * DAY_S, Ordering::Relaxed);
     }
 
-    fn now(&self) -> Duration {
+    pub(super) fn has_expired(&self, guest: &Guest) -> bool {
+        guest.ca_end_s < self.now().as_secs()
+    }
+
+    pub(super) fn now(&self) -> Duration {
         Duration::from_secs(self.offset_s.load(Ordering::Relaxed)) + self.elapsed()
     }
 }
@@ -50,11 +54,15 @@ impl TimeProvider for Clock {
     }
 }
 
+/// Returns the end of the first certificate, in Unix time.
+pub(super) fn end_s(certificates: &str) -> Option<u64> {
+    let (_, pem) = x509_parser::pem::parse_x509_pem(certificates.as_bytes()).ok()?;
+    u64::try_from(pem.parse_x509().ok()?.validity().not_after.timestamp()).ok()
+}
+
 impl Site {
     /// The remaining life of the CA with which a master signs.
     pub(crate) fn ca_days_left(&self) -> Option<u64> {
-        let (_, pem) = x509_parser::pem::parse_x509_pem(self.serving_master()?.file("ca.crt").as_bytes()).ok()?;
-        let end_s = u64::try_from(pem.parse_x509().ok()?.validity().not_after.timestamp()).ok()?;
-        Some(end_s.saturating_sub(self.clock.now().as_secs()) / DAY_S)
+        Some(self.serving_master()?.ca_end_s.saturating_sub(self.clock.now().as_secs()) / DAY_S)
     }
 }

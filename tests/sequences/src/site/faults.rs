@@ -26,7 +26,9 @@ impl Site {
             Action::CinderDown => self.cloud.faults.inject(Service::Cinder, outage),
             Action::OctaviaDown => self.cloud.faults.inject(Service::Octavia, outage),
             Action::MembersFail => drop(self.cloud.quirks.insert(Quirk::MembersFail)),
-            Action::ComputeDown | Action::LockMaster | Action::MasterDies | Action::EtcdCrashes => self.harm_node(action, choice, true)?,
+            Action::ComputeDown | Action::LockMaster | Action::MasterDies | Action::EtcdCrashes | Action::RenewalFails => {
+                self.harm_node(action, choice, true)?
+            }
             Action::WorkerDies | Action::MoveFloatingIp => self.harm_node(action, choice, false)?,
             Action::SnapshotVolumes => {
                 for volume in self.cloud.resources.list("volumes").to_vec().iter().filter(|volume| volume["status"] == "in-use") {
@@ -61,7 +63,8 @@ impl Site {
         match action {
             Action::ComputeDown => (guest.compute_is_down, server["compute_is_down"]) = (true, true.into()),
             Action::LockMaster => server["locked"] = true.into(),
-            Action::EtcdCrashes => guest.etcd_has_crashed = true,
+            Action::EtcdCrashes => (guest.etcd_has_crashed, guest.lacks_etcd_pod) = (true, choice >= 3),
+            Action::RenewalFails => guest.renewal_has_failed = true,
             Action::MoveFloatingIp => {
                 let (port, own) = (server["networks"][0]["port"].clone(), self.cloud.add_port(json!({"name": "of the user"})));
                 self.protected.push(("ports", text(&own["id"]).to_owned()));

@@ -9,6 +9,14 @@ const MASTER: &str = "node-role.kubernetes.io/control-plane";
 const BUDGET: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets/shop";
 const DNS: &str = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices/kube-dns";
 const PROXY: &str = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy";
+const WEBHOOK: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/policy";
+
+fn policy() -> Value {
+    json!([{
+        "name": "policy.example.org", "failurePolicy": "Fail", "clientConfig": {"service": {"name": "policy"}},
+        "rules": [{"apiGroups": ["*"], "resources": ["*"]}], "matchConditions": [{"name": "own", "expression": "true"}],
+    }])
+}
 
 fn readiness(is_ready: bool) -> Value {
     json!({"status": {"conditions": [{"type": "Ready", "status": if is_ready { "True" } else { "Unknown" }}]}})
@@ -52,8 +60,28 @@ impl Site {
         }
     }
 
+    fn ensure_absent(&mut self, path: &str) {
+        if !self.kubernetes.get(path).is_null() {
+            self.kubernetes.remove(path);
+        }
+    }
+
+    pub(super) fn runs_kubelet(&self, guest: &Guest) -> bool {
+        guest.is_running && !guest.is_deleted && !self.clock.has_expired(guest)
+    }
+
+    /// Whether the user's webhook exists, and differs from the one that the user made.
+    pub(crate) fn webhook_is_changed(&self) -> bool {
+        self.kubernetes.get(WEBHOOK).get("webhooks").is_some_and(|webhooks| *webhooks != policy())
+    }
+
+    /// A new master cannot reach it, so its Node needs an exemption.
+    pub(super) fn webhook_refuses_masters(&self) -> bool {
+        self.faults.contains(&Action::Webhook) && !self.webhook_is_changed()
+    }
+
     pub(super) fn report_to_kubernetes(&mut self) {
-        let guests = self.guests.values().map(|guest| (guest.is_running && !guest.is_deleted, self.runs_etcd(guest)));
+        let guests = self.guests.values().map(|guest| (self.runs_kubelet(guest), self.runs_etcd(guest)));
         let inputs = format!("{} {:?} {:?}", self.kubernetes.version(), self.faults, Vec::from_iter(guests));
         if !self.has_quorum() || std::mem::replace(&mut self.reported, inputs) == self.reported {
             return;
@@ -61,9 +89,12 @@ impl Site {
         let nodes = self.kubernetes.list("/api/v1/nodes");
         for metadata in nodes.iter().map(|node| &node["metadata"]) {
             let (name, guest) = (text(&metadata["name"]), self.guests.get(text(&metadata["uid"])));
-            let (is_up, has_etcd) = guest.map_or((false, false), |guest| (guest.is_running && !guest.is_deleted, self.runs_etcd(guest)));
+            let (is_up, has_etcd) = guest.map_or((false, false), |guest| (self.runs_kubelet(guest), self.runs_etcd(guest)));
+            let lacks_pod = guest.is_some_and(|guest| guest.lacks_etcd_pod);
             self.ensure(&format!("/api/v1/nodes/{name}"), &readiness(is_up));
-            if metadata["labels"][MASTER].is_string() {
+            if lacks_pod {
+                self.ensure_absent(&etcd_pod(name));
+            } else if metadata["labels"][MASTER].is_string() {
                 self.ensure(&etcd_pod(name), &readiness(has_etcd));
             }
             if let Some(guest) = self.guests.get_mut(text(&metadata["uid"])) {
@@ -75,6 +106,11 @@ impl Site {
             if metadata["deletionTimestamp"].is_string() || nodes.iter().all(|node| node["metadata"]["name"] != pod["spec"]["nodeName"]) {
                 self.kubernetes.remove(&format!("/api/v1/namespaces/{}/pods/{}", text(&metadata["namespace"]), text(&metadata["name"])));
             }
+        }
+        if !self.faults.contains(&Action::Webhook) {
+            self.ensure_absent(WEBHOOK);
+        } else if self.kubernetes.get(WEBHOOK).is_null() {
+            self.kubernetes.set(WEBHOOK, json!({"webhooks": policy()}));
         }
         let [dns, proxy, evictions] = [Action::DnsDown, Action::ProxyDown, Action::Budget].map(|fault| !self.faults.contains(&fault));
         self.ensure(

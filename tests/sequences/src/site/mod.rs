@@ -84,6 +84,7 @@ impl SharedSite {
         let (mut cloud, mut kubernetes) = (Cloud::with_all_services(), Kubernetes::default());
         (cloud.hosts, kubernetes.page_size) = (hosts, 500);
         cloud.identity.add_token("demo", describe_token("demo", Scope::Project("demo"), &["member"]));
+        cloud.identity.add_token("admin", describe_token("admin", Scope::Project("admin"), &["admin"]));
         cloud.resources.add("networks", json!({"name": "public", "router:external": true}));
         for (name, version) in IMAGES {
             cloud.resources.add("images", json!({"name": name, "os_distro": "ubuntu", "kube_version": version, "status": "active"}));
@@ -155,6 +156,7 @@ impl Site {
         self.cloud.pass(Pace { now: self.clock.elapsed().as_nanos().try_into().unwrap_or(u64::MAX), takes: ACTION_NS, fails: false });
         self.hold_balancer_status();
         self.follow_servers();
+        self.guests.values_mut().filter(|guest| self.clock.has_expired(guest)).for_each(Guest::notice_expiry);
         self.is_paused &= !self.api_works();
         self.report_to_kubernetes();
     }
@@ -182,7 +184,7 @@ impl Site {
     }
 
     pub(crate) fn nodes_work(&self) -> bool {
-        self.api_works() && self.nodes().all(|node| node.is_running && (!node.is_master || self.runs_etcd(node)))
+        self.api_works() && self.nodes().all(|node| self.runs_kubelet(node) && (!node.is_master || self.runs_etcd(node)))
     }
 
     /// Names a part of the cluster that does not work, of those that its API can tell.

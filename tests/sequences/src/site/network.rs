@@ -25,7 +25,7 @@ impl Site {
     pub(super) fn internal_master(&self) -> Option<&Guest> {
         let mut rules = self.cloud.resources.list("security_groups").iter().flat_map(|group| items(&group["security_group_rules"]));
         let is_open = self.has_quorum() && rules.any(|rule| rule["port_range_min"] == 6443);
-        self.masters().find(|master| is_open && self.runs_etcd(master) && self.forwards_to(master))
+        self.masters().find(|master| is_open && self.runs_etcd(master) && self.forwards_to(master) && !self.clock.has_expired(master))
     }
 
     /// The master that answers users and members.

@@ -6,7 +6,7 @@ use anyhow::Result;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
-use super::{BROKEN, SharedSite, Site, items, text};
+use super::{BROKEN, SharedSite, Site, clock, items, text};
 use crate::member::{Member, Response};
 
 /// The ticks for which a script repeats a step that fails.
@@ -39,12 +39,22 @@ pub(crate) struct Guest {
     pub(super) is_deleted: bool,
     pub(super) compute_is_down: bool,
     pub(super) etcd_has_crashed: bool,
+    pub(super) lacks_etcd_pod: bool,
+    pub renewal_has_failed: bool,
+    /// The end of the CA with which it signs or was signed, in Unix time.
+    pub(super) ca_end_s: u64,
     token: String,
     phase: Phase,
     /// The here-documents of its scripts by name; the settings are `take`.
     files: Arc<BTreeMap<String, String>>,
     /// The last annotation that has announced a CA rotation.
     rotation: String,
+}
+
+/// Returns the public keys of a bundle of CAs. A renewed CA keeps its key.
+fn keys(bundle: &str) -> impl Iterator<Item = Vec<u8>> {
+    x509_parser::pem::Pem::iter_from_buffer(bundle.as_bytes())
+        .filter_map(|pem| Some(pem.ok()?.parse_x509().ok()?.public_key().raw.to_vec()))
 }
 
 impl Guest {
@@ -66,6 +76,13 @@ impl Guest {
         flags.flat_map(|flag| text(&flag["value"]).split(',')).filter_map(|label| label.split_once('=')).collect()
     }
 
+    /// No annotation arrives then, so the node asks.
+    pub(super) fn notice_expiry(&mut self) {
+        if self.phase == Phase::Idle && self.has_joined {
+            self.phase = Phase::Rotating;
+        }
+    }
+
     pub(super) fn notice_rotation(&mut self, annotation: &str) {
         if self.phase == Phase::Idle && !annotation.is_empty() && annotation != self.rotation {
             (self.phase, self.rotation) = (Phase::Rotating, annotation.to_owned());
@@ -76,6 +93,7 @@ impl Guest {
         for (command, content) in String::from_utf8_lossy(script).split("\nEND\n").filter_map(|part| part.rsplit_once(" <<'END'\n")) {
             Arc::make_mut(&mut self.files).insert(command.rsplit([' ', '\n']).next().unwrap_or_default().to_owned(), content.to_owned());
         }
+        self.ca_end_s = clock::end_s(self.file("ca.crt")).unwrap_or_default();
         self.name = format!("{}-{:0>6}", self.setting("PREFIX"), self.setting("NUMBER"));
         (self.address, self.is_master) = (self.setting("ADDRESS").to_owned(), self.setting("PREFIX") == "master");
     }
@@ -138,7 +156,7 @@ impl Site {
             self.start_member(guest, snapshot)?;
         } else if self
             .internal_master()
-            .is_none_or(|master| !guest.file("ca.crt").contains(master.file("ca.crt").lines().nth(1).unwrap_or_default()))
+            .is_none_or(|master| !keys(master.file("ca.crt")).take(1).all(|key| keys(guest.file("ca.crt")).any(|own| own == key)))
         {
             return Err("kubeadm cannot reach or verify the API".to_owned());
         } else if self.nodes().any(|other| other.name == guest.name && other.is_running) {
@@ -159,6 +177,9 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
     let is_active = |guest: &&Guest| guest.is_running && !guest.is_deleted && guest.phase != Phase::Idle;
     let active = Vec::from_iter(site.lock().guests.values().filter(is_active).cloned());
     for guest in active {
+        if guest.is_master && guest.phase == Phase::Reporting(Ok(())) && site.lock().webhook_refuses_masters() {
+            continue;
+        }
         let response = match &guest.phase {
             Phase::Fetching => Some(guest.send(member, json!({"kubeadm_version": guest.version})).await?),
             Phase::Reporting(result) => {

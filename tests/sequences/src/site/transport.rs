@@ -30,7 +30,7 @@ use tokio_tungstenite::{
     tungstenite::{Message, handshake::derive_accept_key, protocol::Role},
 };
 
-use super::{SharedSite, Site};
+use super::{SharedSite, Site, clock::DAY_S};
 use crate::sequence::Action;
 
 /// The driver's timeout, and the time that a slow create request takes.
@@ -55,7 +55,11 @@ impl Site {
         let (mut authority, key) = (CertificateParams::default(), KeyPair::generate()?);
         authority.distinguished_name.push(DnType::CommonName, "etcd-ca");
         let issuer = Issuer::new(authority, KeyPair::from_pem(guest.file("etcd.key"))?);
-        let certificate = CertificateParams::new(["localhost".to_owned()])?.signed_by(&key, &issuer)?.pem();
+        let mut subject = CertificateParams::new(["localhost".to_owned()])?;
+        if guest.renewal_has_failed {
+            subject.not_after = rcgen::date_time_ymd(1970, 1, 1) + self.clock.now() + Duration::from_secs(10 * DAY_S);
+        }
+        let certificate = subject.signed_by(&key, &issuer)?.pem();
         Ok(Tls { certificate, key: key.serialize_pem(), client_cas: String::new() })
     }
 }

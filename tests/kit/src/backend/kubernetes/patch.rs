@@ -16,6 +16,23 @@ pub(super) fn merge(target: &mut Value, patch: &Value) {
     *target = fields.into();
 }
 
+/// Applies a strategic merge patch, all of whose lists have the merge key `name`.
+pub(super) fn merge_by_name(target: &mut Value, patch: &Value) {
+    match (target, patch) {
+        (target, Value::Object(changes)) => changes.iter().for_each(|(name, change)| merge_by_name(&mut target[name], change)),
+        (Value::Array(items), Value::Array(changes)) => {
+            for change in changes {
+                match items.iter_mut().find(|item| item["name"] == change["name"]) {
+                    _ if change["$patch"] == "delete" => items.retain(|item| item["name"] != change["name"]),
+                    Some(item) => merge_by_name(item, change),
+                    None => items.push(change.clone()),
+                }
+            }
+        }
+        (target, _) => target.clone_from(patch),
+    }
+}
+
 /// Merges the body of a create or a merge patch into an object, and adds its fields to those of the manager's updates.
 pub(super) fn update(object: &mut Value, body: &Value, manager: &str) {
     merge(object, body);

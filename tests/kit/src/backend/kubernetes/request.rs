@@ -13,6 +13,8 @@ pub(super) struct Resource {
     pub(super) plural: &'static str,
 }
 
+const ADMISSION: &str = "admissionregistration.k8s.io/v1";
+
 /// The types that the product uses.
 const RESOURCES: &[Resource] = &[
     Resource { api_version: "v1", kind: "ConfigMap", plural: "configmaps" },
@@ -22,6 +24,8 @@ const RESOURCES: &[Resource] = &[
     Resource { api_version: "v1", kind: "ReplicationController", plural: "replicationcontrollers" },
     Resource { api_version: "v1", kind: "Secret", plural: "secrets" },
     Resource { api_version: "v1", kind: "Service", plural: "services" },
+    Resource { api_version: ADMISSION, kind: "MutatingWebhookConfiguration", plural: "mutatingwebhookconfigurations" },
+    Resource { api_version: ADMISSION, kind: "ValidatingWebhookConfiguration", plural: "validatingwebhookconfigurations" },
     Resource { api_version: "apps/v1", kind: "DaemonSet", plural: "daemonsets" },
     Resource { api_version: "discovery.k8s.io/v1", kind: "EndpointSlice", plural: "endpointslices" },
     Resource { api_version: "apps/v1", kind: "Deployment", plural: "deployments" },

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{
     Kubernetes, KubernetesRequest,
-    patch::{apply, merge, update},
+    patch::{apply, merge, merge_by_name, update},
     request::Target,
 };
 use crate::backend::{
@@ -79,6 +79,11 @@ impl Kubernetes {
         let is_apply = match request.content_type.as_str() {
             "application/apply-patch+yaml" => true,
             "application/merge-patch+json" => false,
+            "application/strategic-merge-patch+json" => {
+                let mut object = self.existing(target)?;
+                merge_by_name(&mut object, &request.body);
+                return self.save(target, object);
+            }
             _ => return Err(failure(415, "UnsupportedMediaType", "the body of the request was in an unknown format")),
         };
         let mut object = match self.existing(target) {
