@@ -208,10 +208,22 @@ class Cluster:
 class PrivateCluster(Cluster):
     """Only its own servers have a route to it, so kubectl runs on a master."""
 
+    # The server that runs kubectl. It is looked up again after an operation or a failure.
+    master: str | None = None
+
+    def wait(self, status: str, kill_owner_after_s: float | None = None) -> Json:
+        try:
+            return super().wait(status, kill_owner_after_s)
+        finally:
+            self.master = None
+
     def kubectl(self, *arguments: str, stdin: str | None = None) -> str:
         options = ["--kubeconfig", "/etc/kubernetes/admin.conf", "--request-timeout", "30s"]
-        master, *_ = self.tenant.api.compute.servers(name=f"jeroboam-{self.show()['uuid']}-master-")
-        return machines("exec", master.id, "kubectl", *options, *arguments, stdin=stdin)
+        master, self.master = self.master, None
+        master = master or next(self.tenant.api.compute.servers(details=False, name=f"jeroboam-{self.show()['uuid']}-master-")).id
+        output = machines("exec", master, "kubectl", *options, *arguments, stdin=stdin)
+        self.master = master
+        return output
 
 
 def etcd_members(cluster: Cluster) -> dict[str, int]:

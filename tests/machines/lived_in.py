@@ -5,7 +5,7 @@ import json
 import time
 
 from cloud import Cluster, Json, eventually, run
-from workloads import fetch, pod, start
+from workloads import fetch, pod
 
 # The label that installs the add-on, which runs in the namespace `hello`.
 LABELS = "hello_enabled=true,hello_greeting=hi"
@@ -99,10 +99,12 @@ def assert_works(cluster: Cluster) -> None:
     eventually("the webhook", lambda: is_enforced(cluster))
     service = f"shop-{time.time():.0f}"
     cluster.kubectl("expose", "deployment", "shop", "--name", service, "--port", "80", "--target-port", "8080")
-    for node in eventually("the nodes", cluster.nodes):
-        start(cluster, pod("client", node))
-        assert eventually(f"the new service on {node}", lambda: fetch(cluster, "client", service)) == "open"
-    cluster.kubectl("delete", "pod/client", f"service/{service}")
+    clients = {f"{service}-{node}": node for node in eventually("the nodes", cluster.nodes)}
+    eventually("the clients to be accepted", lambda: cluster.apply(*(pod(name, node) for name, node in clients.items())) or True)
+    for name in clients:
+        assert eventually(f"the new service in {name}", lambda name=name: fetch(cluster, name, service)) == "open"
+    created = [f"service/{service}", *(f"pod/{name}" for name in clients)]
+    eventually("the clients' deletion", lambda: cluster.kubectl("delete", "--ignore-not-found", *created) or True)
     assert cluster.wait_healthy()["addon.hello"] == "ok"
     shown, nodes = cluster.show(), cluster.nodes()
     assert (shown["master_count"], shown["master_count"] + shown["node_count"]) == (len(cluster.nodes("master")), len(nodes)), shown

@@ -138,6 +138,13 @@ def flavor_without_host() -> None:
     lived_in.assert_works(single)
 
 
+def invalid_option() -> None:
+    """The new server's API server does not start, so the only master goes back to its earlier options."""
+    shown = single.change("cluster", "update", "single", "add", "labels/kubeapi_options=--no-such-flag=1", status="UPDATE_FAILED")
+    assert "back with its earlier settings" in shown["status_reason"], shown["status_reason"]
+    lived_in.assert_works(single)
+
+
 def tolerant_pod() -> None:
     """The pod returns to the node that is being drained."""
     worker, count = min(single.nodes("minion")), single.show()["node_count"]
@@ -322,6 +329,7 @@ STEPS = [
     new_api_certificate,
     flavor_beyond_quota,
     flavor_without_host,
+    invalid_option,
     tolerant_pod,
     no_dns,
     credential_through_balancer,

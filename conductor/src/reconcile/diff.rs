@@ -49,9 +49,21 @@ pub(crate) fn between(
     }
     // An open operation reports the cluster's status when it ends, but a rollout needs node readiness meanwhile.
     let rolls = open.iter().any(|operation| operation.roll.is_some());
-    if cluster.operation.is_none() || rolls {
+    // It must not hide an outage of the API, nor its end. Nodes that come and go are no reason to report.
+    let outage = cluster.observed.as_ref().filter(|before| {
+        seen.condition.is_some() && before.health.is_some() && (seen.engine.is_err() || before.health() != Health::Healthy)
+    });
+    if cluster.operation.is_none() {
         cluster_diff(view, cluster, seen, &mut observation)?;
-        observation.observed = observation.observed.filter(|_| cluster.operation.is_none());
+    } else if rolls || outage.is_some() {
+        cluster_diff(view, cluster, seen, &mut observation)?;
+        observation.observed = observation.observed.zip(outage).and_then(|(now, before)| {
+            Some(cluster::Observed { health: Some(now.health?), health_reason: now.health_reason, ..before.clone() })
+                .filter(|new| new != before)
+        });
+        if !rolls {
+            (observation.nodes, observation.nodes_seen) = (Vec::new(), false);
+        }
     }
     let still = observation.containers.is_empty() && observation.workloads.is_empty();
     let nothing = observation.observed.is_none() && still && !observation.nodes_seen;

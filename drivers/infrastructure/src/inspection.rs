@@ -18,6 +18,8 @@ pub struct Inspection {
     pub repairs: Vec<Result<Role, Problem>>,
     /// Why the load balancer is not known to forward to every master, as seen before the repairs.
     pub balancer: Option<String>,
+    /// Whether that may end by itself.
+    pub is_transient: bool,
     /// Whether a service could not be read.
     pub is_partial: bool,
     /// Whether the load balancer has been deleted.
@@ -43,6 +45,7 @@ impl Inspection {
         }
         Self {
             repairs: Vec::new(),
+            is_transient: matches!(objection, Some(Objection::Transient(_))),
             balancer: objection.map(|(Objection::Final(reason) | Objection::Transient(reason))| reason).or_else(lost_address),
             is_partial: !observation.errors.is_empty(),
             lacks_balancer: lacks(Role::Balancer),

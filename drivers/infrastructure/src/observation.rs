@@ -61,6 +61,8 @@ pub(crate) enum Parts {
 pub(crate) struct Member {
     pub subnet: Option<String>,
     pub health: Health,
+    /// By a user, so it is not repaired.
+    pub is_disabled: bool,
     /// Whether its address is known to be that of a port in the ledger, or of no port in the subnet.
     pub is_ours: bool,
 }
@@ -98,6 +100,10 @@ pub(crate) struct Resource {
     pub is_locked: bool,
     pub lacks_port_security: bool,
     pub has_routes: bool,
+    /// Whether a security group or a router certainly lets no TCP connection out.
+    pub blocks_egress: bool,
+    /// The number of a port's security groups.
+    pub security_groups: usize,
     pub claim: Claim,
 }
 

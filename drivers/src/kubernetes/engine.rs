@@ -124,8 +124,8 @@ impl KubernetesEngine {
         let mut nodes = list_all(&self.client, NODES, cordon::LISTED, |node| Some(cordon::engine_node(node))).await?;
         // No change may count on a master whose etcd is down.
         if self.checks_system {
-            let etcd = system::EtcdPods::read(&self.client).await?;
-            nodes.iter_mut().for_each(|node| node.ready &= !etcd.has_failed(&node.name));
+            let pods = system::ControlPlane::read(&self.client).await?;
+            nodes.iter_mut().for_each(|node| node.ready &= !pods.has_failed("etcd", &node.name));
         }
         Ok(NodeReport { api_problem, nodes })
     }

@@ -1,4 +1,4 @@
-//! The health of the parts that kubeadm installs: DNS, kube-proxy and etcd. It changes no node's readiness, and so causes no healing.
+//! The health of the parts that kubeadm installs: DNS, kube-proxy and the control plane. It causes no healing.
 
 use std::collections::BTreeMap;
 
@@ -16,28 +16,29 @@ use crate::{observed::ObservedEngine, untrusted::select::Fields};
 
 const DNS: &str = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3Dkube-dns&";
 const PROXY: &str = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy";
-const ETCD: &str = "/api/v1/namespaces/kube-system/pods?labelSelector=component%3Detcd&";
+const STATIC_PODS: &str = "/api/v1/namespaces/kube-system/pods?labelSelector=tier%3Dcontrol-plane&";
+const PROGRAMS: [&str; 3] = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 
 /// The state of those parts.
 pub(super) struct System {
     has_dns: bool,
     /// A pod network may stand in for kube-proxy, so a cluster without it lacks no pod.
     missing_proxies: u64,
-    etcd: EtcdPods,
+    control_plane: ControlPlane,
 }
 
-/// The readiness of etcd's pods, by their nodes.
-pub(super) struct EtcdPods(BTreeMap<String, bool>);
+/// The readiness of the masters' static pods, by their names.
+pub(super) struct ControlPlane(BTreeMap<String, bool>);
 
-impl EtcdPods {
+impl ControlPlane {
     pub(super) async fn read(client: &Client) -> Result<Self, CallError> {
-        let state = |pod: &Value| Some((text(pod, "/metadata/name")?.strip_prefix("etcd-")?.to_owned(), readiness_of(pod) == "True"));
-        Ok(Self(BTreeMap::from_iter(list_all(client, ETCD, Fields::new(&[&["metadata", "name"], CONDITIONS]), state).await?)))
+        let state = |pod: &Value| Some((text(pod, "/metadata/name")?.to_owned(), readiness_of(pod) == "True"));
+        Ok(Self(BTreeMap::from_iter(list_all(client, STATIC_PODS, Fields::new(&[&["metadata", "name"], CONDITIONS]), state).await?)))
     }
 
-    /// A master without a pod counts too, unless none has one: the API has responded, so then only the mirror pods are missing.
-    pub(super) fn has_failed(&self, node: &str) -> bool {
-        self.0.get(node).map_or(node.starts_with("master-") && !self.0.is_empty(), |is_ready| !is_ready)
+    /// A missing pod counts too, unless there is none at all: the API has responded, so then only the mirror pods are missing.
+    pub(super) fn has_failed(&self, program: &str, node: &str) -> bool {
+        node.starts_with("master-") && !self.0.is_empty() && self.0.get(&format!("{program}-{node}")) != Some(&true)
     }
 }
 
@@ -47,20 +48,24 @@ impl System {
             |slice: &Value| list(slice, "/endpoints").iter().any(|endpoint| endpoint["conditions"]["ready"] != false).then_some(());
         let dns = list_all(client, DNS, Fields::new(&[&["endpoints", "conditions", "ready"]]), serves);
         let proxy = find(client, PROXY, Fields::new(&[&["status", "desiredNumberScheduled", "numberReady"]]));
-        let (dns, proxy, etcd) = tokio::join!(dns, proxy, EtcdPods::read(client));
+        let (dns, proxy, control_plane) = tokio::join!(dns, proxy, ControlPlane::read(client));
         let proxy = proxy?.unwrap_or_default();
         let [wanted, ready] = ["desiredNumberScheduled", "numberReady"].map(|field| proxy["status"][field].as_u64().unwrap_or(0));
-        Ok(Self { has_dns: !dns?.is_empty(), missing_proxies: wanted.saturating_sub(ready), etcd: etcd? })
+        Ok(Self { has_dns: !dns?.is_empty(), missing_proxies: wanted.saturating_sub(ready), control_plane: control_plane? })
     }
 
     /// Adds the failures that no node's own failure explains.
     pub(super) fn add_health(&self, observed: &mut ObservedEngine) {
         let proxies = self.missing_proxies.saturating_sub(observed.nodes.iter().filter(|node| !node.ready).count() as u64);
-        let etcd = observed.nodes.iter().find(|node| node.ready && self.etcd.has_failed(&node.name));
+        let failure = |program: &str, subject: &str| {
+            let node = observed.nodes.iter().find(|node| node.ready && self.control_plane.has_failed(program, &node.name))?;
+            Some(format!("{subject} on {} is not ready; if that lasts, replace that master", node.name))
+        };
         let failures = [
             ("dns", (!self.has_dns).then(|| "the Service kube-system/kube-dns has no ready endpoint".to_owned())),
             ("kube-proxy", (proxies > 0).then(|| format!("pods that are not ready: {proxies}"))),
-            ("etcd", etcd.map(|node| format!("the member on {} is not ready; if that lasts, replace that master", node.name))),
+            ("etcd", failure("etcd", "the member")),
+            ("control_plane", PROGRAMS.iter().find_map(|program| failure(program, program))),
         ];
         for (part, failure) in failures.into_iter().filter_map(|(part, failure)| Some((part, failure?))) {
             observed.health_reason.insert(part.to_owned(), failure);

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use certificates::CertificateAuthority;
 use futures::future::join_all;
-use infrastructure::{Inspection, spec::NodeId};
+use infrastructure::{Inspection, Role, spec::NodeId};
 use openstack::Collection;
+use serde_json::Value;
 
 use super::{
     audit, definition,
@@ -64,22 +65,45 @@ impl State {
 impl Step<'_> {
     /// Updates the findings. Returns whether another round should follow soon.
     pub(super) async fn check_health(&mut self, inspection: &Inspection, updated: Result<(), Error>, has_api: bool, rounds: u32) -> bool {
-        let unread = || summary(inspection.repairs.iter().filter_map(|result| Some(result.as_ref().err()?.to_string())), "; ");
-        self.state.note("warning.cloud", inspection.is_partial.then(|| format!("not all resources could be checked: {}", unread())));
-        if inspection.balancer.is_none() || inspection.lacks_balancer || (rounds >= PATIENT_ROUNDS && !inspection.is_partial) {
-            self.state.note(BALANCER, inspection.balancer.clone());
+        let problems = summary(inspection.repairs.iter().filter_map(|result| Some(result.as_ref().err()?.to_string())), "; ");
+        let verb = if inspection.is_partial { "checked" } else { "repaired" };
+        self.state.note(
+            "warning.cloud",
+            (inspection.is_partial || !problems.is_empty()).then(|| format!("not all resources could be {verb}: {problems}")),
+        );
+        // A poll may still get through on an open connection.
+        let disabled = if has_api { None } else { self.disabled_part().await };
+        let balancer = disabled.or_else(|| inspection.balancer.clone());
+        if !inspection.is_transient || (rounds >= PATIENT_ROUNDS && !inspection.is_partial) {
+            self.state.note(BALANCER, balancer.clone());
         }
         let crowded = summary(inspection.on_one_host.iter().map(NodeId::name), ", ");
         self.state.note("warning.placement", (!crowded.is_empty()).then(|| format!("{crowded} run on one host; replace all but one")));
         self.state.note(model::cluster::change::DIVERGENCE, definition::divergence(self.desired, &self.state));
         let is_booting = self.state.masters().any(|slot| slot.boot == Boot::Waiting);
         let failure = if is_booting || !has_api { None } else { self.check_etcd().await.err() };
-        let is_unsure = failure.is_some() || updated.is_err() || inspection.is_partial || inspection.balancer.is_some();
+        let is_unsure = failure.is_some() || updated.is_err() || inspection.is_partial || balancer.is_some();
         let failure = failure.filter(|_| rounds >= PATIENT_ROUNDS);
         self.state.note("warning.etcd", failure.map(|error| format!("its members could not be checked: {:.300}", error.to_string())));
         let failure = updated.err().filter(|_| rounds >= PATIENT_ROUNDS);
         self.state.note("warning.upkeep", failure.map(|error| format!("an update is being retried: {:.300}", error.to_string())));
         is_unsure
+    }
+
+    /// Names a part of the load balancer that a user has disabled.
+    async fn disabled_part(&self) -> Option<String> {
+        let balancer =
+            Collection::BALANCERS.show(&self.session, self.state.ledger.live(&Role::Balancer)?.id.as_ref()?, "").await.ok()??;
+        let describe = |word: &str, part: &Value| {
+            part["id"].as_str().filter(|_| part["admin_state_up"] == false).map(|id| format!("the {word} {id} is disabled; enable it"))
+        };
+        let mut found = describe("load balancer", &balancer);
+        for (collection, word) in [(Collection::LISTENERS, "listener"), (Collection::POOLS, "pool")] {
+            if let (None, Some(id)) = (&found, balancer[format!("{word}s")][0]["id"].as_str()) {
+                found = describe(word, &collection.show(&self.session, id, "").await.ok()??);
+            }
+        }
+        found
     }
 
     /// Compares etcd's members with the masters. kubeadm renews all of a master's certificates together, so etcd's stands for them.

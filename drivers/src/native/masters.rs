@@ -270,8 +270,13 @@ impl Step<'_> {
     pub(super) async fn go_back(&mut self) -> Result<bool, Error> {
         let is_due = |slot: &&Slot| self.state.fallback_ms(slot).is_some_and(|due_ms| due_ms <= self.now_ms);
         let due = Vec::from_iter(self.state.masters().filter(is_due).cloned());
-        // An only master that serves, although its script has failed, has written to etcd's data in its own version.
-        if due.iter().any(|slot| slot.server.is_some()) && self.api_is_ready().await {
+        // An only master that serves, although its script has failed, is stopped again only to drop new settings. A new version has
+        // written to etcd's data by then.
+        let would_help = |slot: &Slot| {
+            let (last, new) = (slot.last_booted().map(|last| &last.machine), &slot.machine);
+            last.is_some_and(|last| last.node.image == new.node.image && last.definition != new.definition)
+        };
+        if due.iter().any(|slot| slot.server.is_some() && !would_help(slot)) && self.api_is_ready().await {
             self.state.slots.values_mut().for_each(|slot| slot.former = None);
             return Ok(false);
         }

@@ -98,6 +98,7 @@ pub(super) async fn config(
         addons,
         needs_trust: catalog.calls_cloud(desired, cloud)?,
         source: Some(source(desired)),
+        proven: None,
     })
 }
 
@@ -119,6 +120,7 @@ pub(super) async fn refresh(settings: &Settings, desired: &DesiredCluster, confi
     );
     let addons = catalog.plan(desired, cloud, &options.pods, &config.volume_zones)?.after(&config.addons);
     let (api_server, needs_trust) = (ApiServer::of(&desired.spec.labels, &options.api_server)?, catalog.calls_cloud(desired, cloud)?);
+    config.proven.get_or_insert_with(|| Box::new((config.options.clone(), config.api_server.clone())));
     *config = Config { options: options.with_addons(&addons), api_server, addons, needs_trust, source, ..config.clone() };
     Ok(())
 }

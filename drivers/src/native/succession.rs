@@ -144,6 +144,10 @@ impl State {
         let Some(former) = slot.former.as_deref().cloned() else { return Ok(()) };
         let release = self.newest_master().filter(|_| self.restoring().is_none()).unwrap_or(&slot.machine);
         self.restart(&slot.id, former.slot.machine.clone().with_release_of(release), None, now_ms)?;
+        // The new options may be the cause. The next operation derives them from its labels again.
+        if let Some((proven, config)) = self.config.as_mut().and_then(|config| Some((config.proven.take()?, config))) {
+            ((config.options, config.api_server), config.source) = (*proven, None);
+        }
         let former = Former { fallbacks: former.fallbacks + 1, fallback_ms: now_ms.saturating_add(FALLBACK_MS), ..former };
         self.slots.entry(slot.id.clone()).and_modify(|slot| slot.former = Some(Box::new(former)));
         Ok(())

@@ -33,6 +33,7 @@ mod json_output;
 mod large_objects;
 mod member;
 mod monitoring;
+mod node_image;
 mod packaging;
 mod protection;
 mod reload;

@@ -16,6 +16,7 @@ impl Run {
         let site = self.site.lock();
         let is_irrelevant = |fault: &Action| match fault {
             Action::DnsDown | Action::ProxyDown | Action::Webhook => true,
+            Action::BlockTraffic => false,
             Action::Budget => matches!(action, Action::Grow | Action::AddGroup | Action::ReplaceMaster | Action::MasterFlavor),
             Action::NoHost => {
                 !matches!(action, Action::WorkerFlavor | Action::MasterFlavor) && site.nodes().count() > site.masters().count()
@@ -24,7 +25,10 @@ impl Run {
         };
         let is_sound = self.is_idle() && !self.has_failed && site.nodes_work() && Some(site.nodes().count() as u64) == self.shown_size();
         let has_balancer = action.changes_only_workers() || site.balancer_is_sound();
-        is_sound && has_balancer && action != Action::UpgradeToBroken && site.faults.iter().all(is_irrelevant)
+        is_sound
+            && has_balancer
+            && !matches!(action, Action::UpgradeToBroken | Action::BrokenOptions)
+            && site.faults.iter().all(is_irrelevant)
     }
 
     fn shown_size(&self) -> Option<u64> {

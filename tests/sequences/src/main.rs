@@ -24,6 +24,9 @@ use clap::{Parser, ValueEnum};
 
 use crate::sequence::{Action, Sequence};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[derive(Parser)]
 #[command(about)]
 enum Command {

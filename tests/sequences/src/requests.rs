@@ -119,6 +119,9 @@ pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice:
         Action::MasterFlavor => patch("/master_flavor_id", other_flavor("master_flavor_id")),
         Action::MasterCount => resize(member, "default-master", |count| if count == 1 { 3 } else { 1 }, None).await?,
         Action::KubeletOptions => patch("/labels/kubelet_options", format!("--max-pods=5{choice}")),
+        Action::BrokenOptions => {
+            patch(["/labels/kubeapi_options", "/labels/kubescheduler_options"][choice % 2], format!("--{BROKEN}={}", choice % 2))
+        }
         Action::Upgrade => upgrade(["new", "patched"][choice % 2]),
         Action::UpgradeToBroken => upgrade(BROKEN),
         Action::RotateCa => (format!("PATCH /v1/certificates/{}", text(&cluster["uuid"])), Value::Null),

@@ -38,6 +38,7 @@ pub(crate) enum Action {
     MasterFlavor,
     MasterCount,
     KubeletOptions,
+    BrokenOptions,
     Upgrade,
     UpgradeToBroken,
     RotateCa,
@@ -71,6 +72,8 @@ pub(crate) enum Action {
     BalancerError,
     BalancerPending,
     MembersFail,
+    /// A user disables the load balancer or a member, or deletes the egress rules.
+    BlockTraffic,
     ComputeDown,
     DnsDown,
     ProxyDown,

@@ -86,8 +86,9 @@ fn sequence_sample(steps: &Steps, limit: &[&str]) -> Result<()> {
 
 /// Optimizes the crates in which a long campaign spends its time.
 pub(crate) fn sequences(arguments: &[&str]) -> Result<()> {
-    let levels =
-        ["drivers", "infrastructure", "testkit", "sequences"].map(|name| format!("--config=profile.dev.package.{name}.opt-level=1"));
+    let levels = ["conductor", "drivers", "infrastructure", "openstack", "testkit", "sequences"]
+        .into_iter()
+        .flat_map(|name| ["opt-level=2", "debug=false"].map(|setting| format!("--config=profile.dev.package.{name}.{setting}")));
     cargo::dev(&["build", "--workspace", "--locked", "--features", "drivers/contract", "--bin", "sequences"])?.args(levels).run()?;
     let (tester, arguments) = (program("sequences"), if arguments.is_empty() { &["draw"] } else { arguments });
     cmd!("{tester} {arguments...}").run()

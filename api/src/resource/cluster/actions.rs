@@ -164,7 +164,7 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
                 let nodes = model::node::query::of_cluster(view, details.cluster.id)?;
                 if nodes.iter().any(|node| node.group.as_ref() == Some(&only.group) && node.name.as_ref() != Some(&only.name)) {
                     let message = "an unfinished change has left further masters; first resize default-master without nodes_to_remove";
-                    return Err(Error::class(model::outcome::Class::Conflict, message));
+                    return Err(Error::class(Class::Conflict, message));
                 }
                 return change::of_only_master(call, details, &template.spec, only).map(Request::from);
             }

@@ -97,7 +97,7 @@ impl Preview {
         }
         let batch =
             operation.roll.as_ref().map(|roll| roll.batch_max as usize).filter(|max| *max > 0 && operation.kind() != Kind::ClusterRestore);
-        let peak = |usage: fn(&Server) -> Option<u64>| peak(&servers, batch, usage);
+        let peak = |usage: fn(&Server) -> Option<u64>| peak(&servers, batch, self.masters, usage);
         let quota = Quota {
             instances: peak(|_| Some(1)),
             cores: peak(|server| Some(server.size?.0)),
@@ -124,12 +124,15 @@ fn planned(ServerChange { group, old, new }: ServerChange) -> PlannedServer {
 }
 
 /// Adds the growth of all servers to the largest batch, in which old and new ones exist together. Without `batch`, all do.
-fn peak(servers: &[ServerChange], batch: Option<usize>, usage: fn(&Server) -> Option<u64>) -> Option<u64> {
+fn peak(servers: &[ServerChange], batch: Option<usize>, masters: u32, usage: fn(&Server) -> Option<u64>) -> Option<u64> {
     let (mut growth, mut overlaps) = (0_u64, BTreeMap::<&str, Vec<u64>>::new());
     for (change, new) in servers.iter().filter_map(|change| Some((change, change.new.as_ref()?))) {
         let (old, new) = (change.old.as_ref().map_or(Some(0), usage)?, usage(new)?);
         growth = growth.saturating_add(new.saturating_sub(old));
-        overlaps.entry(&change.group).or_default().push(old.min(new));
+        // An only master goes before its successor comes.
+        if change.group != DEFAULT_MASTER || masters > 1 {
+            overlaps.entry(&change.group).or_default().push(old.min(new));
+        }
     }
     let largest = overlaps.into_iter().map(|(group, mut sizes)| {
         sizes.sort_unstable();
@@ -153,9 +156,10 @@ mod tests {
         };
         let mut servers = vec![change("a", Some(2), Some(4)); 3];
         servers.extend([change(DEFAULT_MASTER, Some(3), Some(3)), change(DEFAULT_MASTER, Some(3), Some(3)), change("b", Some(9), None)]);
-        let cores = |servers: &[ServerChange], batch| peak(servers, batch, |server| Some(server.size?.0));
+        let cores = |servers: &[ServerChange], batch| peak(servers, batch, 3, |server| Some(server.size?.0));
         assert_eq!([Some(1), Some(2), None].map(|batch| cores(&servers, batch)), [Some(6 + 3), Some(6 + 4), Some(12 + 6)]);
         servers.push(ServerChange { group: "c".to_owned(), old: None, new: Some(Server::default()) });
-        assert_eq!((cores(&servers, Some(1)), peak(&servers, Some(1), |_| Some(1))), (None, Some(2)));
+        assert_eq!((cores(&servers, Some(1)), peak(&servers, Some(1), 3, |_| Some(1))), (None, Some(2)));
+        assert_eq!(peak(&[change(DEFAULT_MASTER, Some(2), Some(8))], Some(1), 1, |server| Some(server.size?.0)), Some(6));
     }
 }

@@ -19,8 +19,20 @@ impl NodeChange<'_> {
         nodegroup::query::counts(&self.desired.groups).masters as usize
     }
 
-    async fn api_is_ready(&self) -> Result<bool, Error> {
-        Ok(self.report().await?.is_ok_and(|report| report.api_problem.is_none()))
+    /// Whether the API and these nodes are ready.
+    async fn is_sound(&self, nodes: &[Machine]) -> Result<bool, Error> {
+        let Ok(report) = self.report().await? else { return Ok(false) };
+        Ok(report.api_problem.is_none() && nodes.iter().all(|node| report.nodes.iter().any(|known| known.name == node.name && known.ready)))
+    }
+
+    /// The remedy for a broken cluster never depends on its snapshot.
+    async fn try_back_up(&mut self) -> Result<(), Error> {
+        if self.is_sound(&[]).await?
+            && let Err(error) = self.back_up().await
+        {
+            tracing::warn!(cluster = %self.desired.id, %error, "going on without a snapshot of the present state");
+        }
+        Ok(())
     }
 
     /// Replaces or removes a batch. New workers are ready before the old ones are drained.
@@ -29,7 +41,10 @@ impl NodeChange<'_> {
         let mut listed = self.list().await?;
         let (leaving, masters) = (survey::of_batch(&listed, batch), listed.iter().filter(|node| node.master).count());
         // A master that has not booted serves nothing, and the API may be down because it is the only one.
-        let is_rescue = masters == 1 && batch.iter().any(|node| node.master && node.pinned) && !self.api_is_ready().await?;
+        let is_rescue = masters == 1 && batch.iter().any(|node| node.master && node.pinned) && !self.is_sound(batch).await?;
+        if is_rescue && !leaving.is_empty() {
+            self.try_back_up().await?;
+        }
         if leaving.iter().any(|node| node.ready || !node.master) && !is_rescue {
             if masters > self.master_count() {
                 listed.retain(|node| node.ready || !node.master);
@@ -74,12 +89,7 @@ impl NodeChange<'_> {
     pub(super) async fn restore(&mut self) -> Result<(), Error> {
         let (provisioner, mark, desired) = (self.provisioner, self.mark, self.desired);
         let snapshot = self.job.snapshot.as_ref().ok_or_else(|| Error::Refused("the snapshot has been deleted".to_owned()))?;
-        // A restore is the remedy for a broken cluster, so it never depends on this snapshot.
-        if self.api_is_ready().await?
-            && let Err(error) = self.back_up().await
-        {
-            tracing::warn!(cluster = %desired.id, %error, "restoring without a snapshot of the present state");
-        }
+        self.try_back_up().await?;
         self.until_done(|| provisioner.restore(mark, desired, snapshot)).await?;
         let (listed, report) = (self.list().await?, self.await_report().await?);
         let masters: Vec<ObservedNode> = listed.iter().filter(|node| node.master).cloned().collect();

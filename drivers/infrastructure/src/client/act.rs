@@ -24,7 +24,10 @@ impl Client<'_> {
         match action {
             Action::Create(_) => Err(Error::Settings(format!("{id} exists already"))),
             Action::Delete => self.delete(kind, id).await,
-            Action::Stop => nova::stop_server(session, id).await,
+            Action::Stop => match nova::stop_server(session, id).await {
+                Err(Error::Refused { status: 409, message, .. }) if message.contains("powering-off") => Ok(()),
+                stopped => stopped,
+            },
             Action::ClearRoutes => collection.put(session, id, "", &json!({"router": {"routes": []}})).await,
             Action::AddRules(rules) => Collection::RULES.create_all(session, rules.iter().map(|rule| self.rule(id, rule)).collect()).await,
             Action::DeleteRule(rule) => Collection::RULES.delete(session, rule).await,

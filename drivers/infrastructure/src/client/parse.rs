@@ -53,8 +53,18 @@ pub(super) fn resource(kind: Kind, json: &Value, tag: &str) -> Option<Resource> 
         is_locked: json["locked"] == true,
         lacks_port_security: json["port_security_enabled"] == false,
         has_routes: list(&json["routes"]).next().is_some(),
+        blocks_egress: blocks_egress(json),
+        security_groups: list(&json["security_groups"]).count(),
         claim: Claim::Unchecked,
     })
+}
+
+fn blocks_egress(json: &Value) -> bool {
+    let lets_out = |rule: &Value| {
+        rule["direction"] == "egress" && rule["ethertype"] != "IPv6" && matches!(rule["protocol"].as_str(), None | Some("tcp" | "6" | "0"))
+    };
+    json["security_group_rules"].as_array().is_some_and(|rules| !rules.iter().any(lets_out))
+        || (json.get("external_gateway_info").is_some_and(Value::is_null) && list(&json["routes"]).next().is_none())
 }
 
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
@@ -65,8 +75,6 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
 pub(super) fn member(json: &Value) -> Option<((String, u16), Member)> {
     let health = if json["provisioning_status"] == "ERROR" {
         Health::Failed("is in ERROR".to_owned())
-    } else if json["admin_state_up"] == false || json["weight"] == 0 {
-        Health::Busy("is disabled".to_owned())
     } else if json["operating_status"] == "ERROR" {
         Health::Busy("fails its health check".to_owned())
     } else {
@@ -74,7 +82,12 @@ pub(super) fn member(json: &Value) -> Option<((String, u16), Member)> {
     };
     Some((
         (text(&json["address"])?, port_number(&json["protocol_port"])?),
-        Member { subnet: text(&json["subnet_id"]), health, is_ours: false },
+        Member {
+            subnet: text(&json["subnet_id"]),
+            health,
+            is_disabled: json["admin_state_up"] == false || json["weight"] == 0,
+            is_ours: false,
+        },
     ))
 }
 

@@ -9,7 +9,7 @@ use crate::{
     observation::{Health, Observation, Parts, Presence, Quota, Resource},
     plan::quota::{cost, unit},
     role::{Kind, Role},
-    spec::{NodeId, Spec},
+    spec::{NodeId, Spec, Tier},
 };
 
 /// The request to give up the servers of some masters.
@@ -86,6 +86,9 @@ pub(crate) fn review(request: Retirement<'_>, ledger: &Ledger, observation: &Obs
             return Err(Objection::Final(format!("the new server of {} no longer runs", node.name())));
         }
     }
+    for node in successors.iter().filter(|_| is_serving) {
+        check_egress(node, is_permanent, ledger, observation)?;
+    }
     for node in staying {
         if old.iter().any(is_up) && !is_up(&server(node)?) {
             return Err(Objection::Final(format!(
@@ -114,6 +117,19 @@ pub(crate) fn review(request: Retirement<'_>, ledger: &Ledger, observation: &Obs
     Ok(Clearance { overlap: overlap.filter(|_| is_serving && !is_permanent && successors.len() == leaving.len()), is_crowded })
 }
 
+/// Fails if a new server could not fetch its boot script. A running master needs no way out, so nothing else shows that.
+fn check_egress(node: &NodeId, keeps_port: bool, ledger: &Ledger, observation: &Observation) -> Result<(), Objection> {
+    let port = read(ledger.live(&Role::Port(node.clone())), observation)?;
+    let has_own_rules = port.is_some_and(|port| port.lacks_port_security || (keeps_port && port.security_groups > 1));
+    let group = (!has_own_rules).then_some((Role::SecurityGroup(Tier::Masters), "egress rule for TCP"));
+    for (role, part) in group.into_iter().chain([(Role::Router, "gateway")]) {
+        if let Some(Resource { id, blocks_egress: true, .. }) = read(ledger.live(&role), observation)? {
+            return Err(Objection::Final(format!("the {role} ({id}) has no {part}, so a new master could not boot; add one")));
+        }
+    }
+    Ok(())
+}
+
 /// Fails unless the load balancer, if there is one, can be changed and forwards to these masters.
 pub(crate) fn balancer_objection<'a>(
     spec: &Spec,
@@ -139,7 +155,11 @@ pub(crate) fn balancer_objection<'a>(
             continue;
         };
         let describe = |state: &str| format!("the member {address} of {} in the load balancer {id} {state}", node.name());
-        match members.get(&(address.clone(), settings.port)).map(|member| &member.health) {
+        let member = members.get(&(address.clone(), settings.port));
+        match member.map(|member| &member.health) {
+            _ if member.is_some_and(|member| member.is_disabled) => {
+                return Err(Objection::Final(describe("is disabled or has the weight 0; enable it")));
+            }
             Some(Health::Ready) => {}
             Some(Health::Failed(state)) => return Err(Objection::Final(describe(state))),
             // A successor has no API server yet.

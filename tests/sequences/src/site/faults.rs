@@ -26,6 +26,12 @@ impl Site {
             Action::CinderDown => self.cloud.faults.inject(Service::Cinder, outage),
             Action::OctaviaDown => self.cloud.faults.inject(Service::Octavia, outage),
             Action::MembersFail => drop(self.cloud.quirks.insert(Quirk::MembersFail)),
+            Action::BlockTraffic if choice >= 3 => self.cloud.retain_rules(|rule| rule["direction"] != "egress"),
+            Action::BlockTraffic => {
+                let balancer = self.cloud.resources.all("loadbalancers").first_mut()?;
+                let part = if choice == 0 { balancer } else { balancer["members"].get_mut(choice)? };
+                part["admin_state_up"] = false.into();
+            }
             Action::ComputeDown | Action::LockMaster | Action::MasterDies | Action::EtcdCrashes | Action::RenewalFails => {
                 self.harm_node(action, choice, true)?
             }
@@ -72,6 +78,12 @@ impl Site {
                 address["port_id"] = own["id"].clone();
                 self.protected.push(("floatingips", text(&address["id"]).to_owned()));
             }
+            // A kubelet registers only once.
+            _ if choice == 2 => {
+                guest.has_lost_node = true;
+                let node = format!("/api/v1/nodes/{}", guest.name);
+                self.ensure_absent(&node);
+            }
             // The guest hangs without Nova's knowledge, or a user deletes its server.
             _ => {
                 guest.is_running = false;
@@ -104,6 +116,16 @@ impl Site {
         self.set_balancer_status(&["ERROR", "PENDING_UPDATE"], "ACTIVE");
         for (kind, field) in [("flavors", "no_host"), ("servers", "locked")] {
             self.cloud.resources.all(kind).iter_mut().for_each(|resource| resource[field] = Value::Bool(false));
+        }
+        if !self.has_egress() {
+            let groups = self.cloud.resources.all("security_groups").iter_mut();
+            groups
+                .filter_map(|group| group["security_group_rules"].as_array_mut())
+                .for_each(|rules| rules.push(json!({"direction": "egress"})));
+        }
+        for balancer in self.cloud.resources.all("loadbalancers") {
+            balancer["admin_state_up"] = true.into();
+            balancer["members"].as_array_mut().into_iter().flatten().for_each(|member| member["admin_state_up"] = true.into());
         }
         self.guests.values_mut().for_each(|guest| guest.compute_is_down = false);
         self.cloud.start_computes();

@@ -22,17 +22,13 @@ fn readiness(is_ready: bool) -> Value {
     json!({"status": {"conditions": [{"type": "Ready", "status": if is_ready { "True" } else { "Unknown" }}]}})
 }
 
-fn etcd_pod(node: &str) -> String {
-    format!("/api/v1/namespaces/kube-system/pods/etcd-{node}")
-}
-
 /// Whether a merge patch would change nothing.
 fn includes(object: &Value, patch: &Value) -> bool {
     patch.as_object().map_or(object == patch, |fields| fields.iter().all(|(name, value)| includes(&object[name], value)))
 }
 
 impl Site {
-    /// Creates a guest's Node, and the mirror pod of its etcd or a pod of the tenant.
+    /// Creates a guest's Node, and on a worker a pod of the tenant.
     pub(super) fn register(&mut self, guest: &Guest) {
         let Guest { name, server, address, version, .. } = guest;
         let node = json!({
@@ -41,11 +37,30 @@ impl Site {
             "status": {"addresses": [{"type": "InternalIP", "address": address}], "nodeInfo": {"bootID": server, "kubeletVersion": version}},
         });
         self.kubernetes.set(&format!("/api/v1/nodes/{name}"), node);
-        let (path, metadata) = match guest.is_master {
-            true => (etcd_pod(name), json!({"labels": {"component": "etcd"}, "annotations": {"kubernetes.io/config.mirror": server}})),
-            false => (format!("/api/v1/namespaces/default/pods/shop-{name}"), json!({"labels": {"app": "shop"}})),
-        };
-        self.kubernetes.set(&path, json!({"metadata": metadata, "spec": {"nodeName": name}}));
+        if !guest.is_master {
+            let pod = json!({"metadata": {"labels": {"app": "shop"}}, "spec": {"nodeName": name}});
+            self.kubernetes.set(&format!("/api/v1/namespaces/default/pods/shop-{name}"), pod);
+        }
+    }
+
+    fn report_static_pods(&mut self, node: &str, server: &str) {
+        let guest = self.guests.get(server).filter(|guest| self.runs_kubelet(guest));
+        let pods = [
+            ("etcd", guest.is_none_or(|guest| !guest.lacks_etcd_pod).then(|| guest.is_some_and(|guest| self.runs_etcd(guest)))),
+            ("kube-apiserver", Some(guest.is_some())),
+            ("kube-controller-manager", Some(guest.is_some())),
+            ("kube-scheduler", Some(guest.is_some_and(|guest| !guest.lacks_scheduler))),
+        ];
+        for (program, is_ready) in pods {
+            let path = format!("/api/v1/namespaces/kube-system/pods/{program}-{node}");
+            let Some(mut pod) = is_ready.map(readiness) else {
+                self.ensure_absent(&path);
+                continue;
+            };
+            pod["metadata"] = json!({"labels": {"tier": "control-plane"}, "annotations": {"kubernetes.io/config.mirror": server}});
+            pod["spec"] = json!({"nodeName": node});
+            self.ensure(&path, &pod);
+        }
     }
 
     pub(super) fn forget_masters(&mut self) {
@@ -60,14 +75,14 @@ impl Site {
         }
     }
 
-    fn ensure_absent(&mut self, path: &str) {
+    pub(super) fn ensure_absent(&mut self, path: &str) {
         if !self.kubernetes.get(path).is_null() {
             self.kubernetes.remove(path);
         }
     }
 
     pub(super) fn runs_kubelet(&self, guest: &Guest) -> bool {
-        guest.is_running && !guest.is_deleted && !self.clock.has_expired(guest)
+        guest.is_running && !guest.is_deleted && !guest.has_lost_node && !self.clock.has_expired(guest)
     }
 
     /// Whether the user's webhook exists, and differs from the one that the user made.
@@ -89,13 +104,10 @@ impl Site {
         let nodes = self.kubernetes.list("/api/v1/nodes");
         for metadata in nodes.iter().map(|node| &node["metadata"]) {
             let (name, guest) = (text(&metadata["name"]), self.guests.get(text(&metadata["uid"])));
-            let (is_up, has_etcd) = guest.map_or((false, false), |guest| (self.runs_kubelet(guest), self.runs_etcd(guest)));
-            let lacks_pod = guest.is_some_and(|guest| guest.lacks_etcd_pod);
+            let is_up = guest.is_some_and(|guest| self.runs_kubelet(guest));
             self.ensure(&format!("/api/v1/nodes/{name}"), &readiness(is_up));
-            if lacks_pod {
-                self.ensure_absent(&etcd_pod(name));
-            } else if metadata["labels"][MASTER].is_string() {
-                self.ensure(&etcd_pod(name), &readiness(has_etcd));
+            if metadata["labels"][MASTER].is_string() {
+                self.report_static_pods(name, text(&metadata["uid"]));
             }
             if let Some(guest) = self.guests.get_mut(text(&metadata["uid"])) {
                 guest.notice_rotation(text(&metadata["annotations"]["jeroboam.rotation"]));

@@ -192,6 +192,7 @@ impl Site {
         let defects = [
             (!self.api_works(), "the API is down"),
             (!self.nodes_work(), "a node or its etcd is down"),
+            (self.masters().any(|master| master.lacks_scheduler), "a scheduler is down"),
             (self.faults.contains(&Action::DnsDown), "DNS is down"),
             (self.faults.contains(&Action::ProxyDown), "kube-proxy is down"),
             (self.ca_days_left().is_some_and(|days| days < 25), "the CA is about to expire"),

@@ -7,6 +7,10 @@ use super::{Site, items, nodes::Guest, text};
 /// The address of the pool member that a user adds.
 pub(super) const USER_MEMBER: &str = "198.51.100.7";
 
+fn is_enabled(part: &Value) -> bool {
+    part["admin_state_up"] != false
+}
+
 impl Site {
     pub(super) fn balancer(&self) -> Option<&Value> {
         self.cloud.resources.list("loadbalancers").iter().find(|balancer| balancer["vip_address"] == self.endpoint.0)
@@ -18,7 +22,10 @@ impl Site {
 
     fn forwards_to(&self, master: &Guest) -> bool {
         master.address == self.endpoint.0
-            || self.pool().any(|member| member["address"] == master.address && member["provisioning_status"] != "ERROR")
+            || self
+                .pool()
+                .any(|member| member["address"] == master.address && member["provisioning_status"] != "ERROR" && is_enabled(member))
+                && self.balancer().is_some_and(is_enabled)
     }
 
     /// The master that answers the nodes. A load balancer in `ERROR` keeps forwarding, as after the loss of one of two amphorae.
@@ -33,6 +40,12 @@ impl Site {
         let address = self.cloud.resources.list("floatingips").iter().find(|address| address["floating_ip_address"] == self.endpoint.1)?;
         let port = self.cloud.resources.find("ports", text(&address["port_id"]))?;
         self.internal_master().filter(|_| port["fixed_ips"][0]["ip_address"] == self.endpoint.0)
+    }
+
+    /// Whether nodes reach the members.
+    pub(super) fn has_egress(&self) -> bool {
+        let mut groups = self.cloud.resources.list("security_groups").iter();
+        groups.all(|group| items(&group["security_group_rules"]).iter().any(|rule| rule["direction"] == "egress"))
     }
 
     pub(crate) fn api_works(&self) -> bool {

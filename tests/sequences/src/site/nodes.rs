@@ -40,6 +40,9 @@ pub(crate) struct Guest {
     pub(super) compute_is_down: bool,
     pub(super) etcd_has_crashed: bool,
     pub(super) lacks_etcd_pod: bool,
+    pub(super) lacks_scheduler: bool,
+    /// Whether a user has deleted its Node.
+    pub(super) has_lost_node: bool,
     pub renewal_has_failed: bool,
     /// The end of the CA with which it signs or was signed, in Unix time.
     pub(super) ca_end_s: u64,
@@ -64,6 +67,11 @@ impl Guest {
 
     pub(super) fn setting(&self, name: &str) -> &str {
         self.file("take").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
+    }
+
+    /// `program` is 0 for the API server, and 1 for the scheduler.
+    fn has_broken_option(&self, program: u8) -> bool {
+        self.file("init.yaml").contains(&json!({"name": BROKEN, "value": program.to_string()}).to_string())
     }
 
     pub(super) fn minor(&self) -> &str {
@@ -93,6 +101,7 @@ impl Guest {
         for (command, content) in String::from_utf8_lossy(script).split("\nEND\n").filter_map(|part| part.rsplit_once(" <<'END'\n")) {
             Arc::make_mut(&mut self.files).insert(command.rsplit([' ', '\n']).next().unwrap_or_default().to_owned(), content.to_owned());
         }
+        self.lacks_scheduler = self.has_broken_option(1);
         self.ca_end_s = clock::end_s(self.file("ca.crt")).unwrap_or_default();
         self.name = format!("{}-{:0>6}", self.setting("PREFIX"), self.setting("NUMBER"));
         (self.address, self.is_master) = (self.setting("ADDRESS").to_owned(), self.setting("PREFIX") == "master");
@@ -152,6 +161,9 @@ impl Site {
         if guest.image == BROKEN {
             return Err("the kubelet does not start".to_owned());
         }
+        if guest.has_broken_option(0) {
+            return Err("the API server does not start".to_owned());
+        }
         if guest.is_master {
             self.start_member(guest, snapshot)?;
         } else if self
@@ -168,7 +180,7 @@ impl Site {
         self.register(guest);
         self.guests.entry(guest.server.clone()).and_modify(|guest| guest.has_joined = true);
         self.report_to_kubernetes();
-        Ok(())
+        if guest.lacks_scheduler { Err("the scheduler does not start".to_owned()) } else { Ok(()) }
     }
 }
 
@@ -176,7 +188,7 @@ impl Site {
 pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
     let is_active = |guest: &&Guest| guest.is_running && !guest.is_deleted && guest.phase != Phase::Idle;
     let active = Vec::from_iter(site.lock().guests.values().filter(is_active).cloned());
-    for guest in active {
+    for guest in active.into_iter().filter(|_| site.lock().has_egress()) {
         if guest.is_master && guest.phase == Phase::Reporting(Ok(())) && site.lock().webhook_refuses_masters() {
             continue;
         }
@@ -196,7 +208,7 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
                 let call =
                     format!("{} boots ({}, {}, {}, {})", guest.name, guest.setting("START"), guest.image, guest.flavor, guest.server);
                 match site.lock().on_our_behalf(&call, |site| site.boot(&guest, snapshot)) {
-                    Err(_) if *tries < PATIENCE && guest.image != BROKEN => Phase::Booting(tries + 1),
+                    Err(_) if *tries < PATIENCE && guest.image != BROKEN && !guest.lacks_scheduler => Phase::Booting(tries + 1),
                     result => Phase::Reporting(result),
                 }
             }

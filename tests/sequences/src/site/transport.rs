@@ -51,7 +51,10 @@ impl Site {
     }
 
     fn etcd_tls(&self, master: &str) -> Result<Tls> {
-        let guest = self.masters().find(|guest| guest.name == master && self.runs_etcd(guest)).context("the pod does not run")?;
+        let guest = self
+            .masters()
+            .find(|guest| guest.name == master && self.runs_etcd(guest) && self.runs_kubelet(guest))
+            .context("the pod does not run")?;
         let (mut authority, key) = (CertificateParams::default(), KeyPair::generate()?);
         authority.distinguished_name.push(DnType::CommonName, "etcd-ca");
         let issuer = Issuer::new(authority, KeyPair::from_pem(guest.file("etcd.key"))?);
