@@ -196,6 +196,11 @@ pub trait Provisioner: Send + Sync {
         unsupported(cluster, "restore a snapshot")
     }
 
+    /// Fails if the batches of a change have missed a master, so that its settings would be recorded without ever having booted.
+    async fn check_changed(&self, _cluster: &DesiredCluster) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Ends a restore, once the engine lists no node whose server is gone: restarts the system pods.
     async fn finish_restore(&self, _mark: &Mark, _cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         Ok(Progress::Done(()))

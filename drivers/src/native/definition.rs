@@ -3,6 +3,7 @@
 //! A node's *definition* is a digest of the settings that it gets only when it boots. Add-ons are no part of it: masters take those from
 //! the cluster's API.
 
+use infrastructure::Kind;
 use model::{
     ledger::digest,
     nodegroup::{DEFAULT_MASTER, NodeGroup},
@@ -120,7 +121,9 @@ fn has_other_image(desired: &DesiredCluster, group: &NodeGroup, slot: &Slot) -> 
 
 /// Names the first group whose nodes do not match the settings that users see.
 pub(super) fn divergence(desired: &DesiredCluster, state: &State) -> Option<String> {
-    desired.groups.iter().find_map(|group| {
+    let mut servers = state.ledger.entries().filter(|entry| entry.is_leaving() && entry.id.is_some() && entry.role.kind() == Kind::Server);
+    let removed = servers.find_map(|entry| entry.role.node().filter(|node| !state.slots.contains_key(node)));
+    let differing = desired.groups.iter().find_map(|group| {
         let (nodes, wanted) =
             (|| state.slots.values().map(Slot::serving).filter(|slot| slot.machine.group == group.name), of(desired, group));
         let count = nodes().filter(|slot| slot.is_master() || !slot.has_failed()).count();
@@ -132,7 +135,17 @@ pub(super) fn divergence(desired: &DesiredCluster, state: &State) -> Option<Stri
             (count != slots::size(group)).then(|| format!("{count} nodes instead of {}; resize it", slots::size(group)))?
         };
         Some(format!("{} has {difference}", group.name))
-    })
+    });
+    differing.or_else(|| Some(format!("the server of the removed node {} is still being deleted", removed?.name())))
+}
+
+/// Fails if a master lacks the settings of `desired`.
+pub(super) fn check_masters(desired: &DesiredCluster, state: &State) -> Result<(), Error> {
+    let wanted = of(desired, super::require(desired.groups.iter().find(|group| group.name == DEFAULT_MASTER))?);
+    match state.masters().map(Slot::serving).find(|slot| slot.machine.definition.as_ref().is_some_and(|own| *own != wanted)) {
+        Some(slot) => Err(Error::Refused(format!("{} has got another server since the request; send the change again", slot.name()))),
+        None => Ok(()),
+    }
 }
 
 /// Checks a change, and returns the nodes that it replaces or removes, masters first.

@@ -371,6 +371,10 @@ impl Provisioner for Native {
         self.edit_nodes(mark, cluster, Edit::Retire(nodes)).await
     }
 
+    async fn check_changed(&self, cluster: &DesiredCluster) -> Result<(), Error> {
+        definition::check_masters(cluster, &owner::read(cluster).await?)
+    }
+
     async fn publish_settings(&self, cluster: &DesiredCluster) -> Result<(), Error> {
         let state = owner::read(cluster).await?;
         let Some(config) = state.config.as_ref().filter(|config| !config.addons.manifest.is_empty()) else { return Ok(()) };

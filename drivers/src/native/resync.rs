@@ -8,7 +8,7 @@ use infrastructure::{
 };
 use model::{
     cluster::resync::Findings,
-    nodegroup::{DEFAULT_MASTER, NodeGroup, ROLE_WORKER},
+    nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup, ROLE_WORKER},
 };
 use openstack::{glance, nova};
 use uuid::Uuid;
@@ -51,6 +51,7 @@ pub(super) async fn survey(mut step: Step<'_>) -> Result<Findings, Error> {
         resync.adopt(id, server).await?;
     }
     resync.forget(&gone);
+    resync.infer_masters(servers.keys().any(|id| id.group == MASTERS));
     resync.notes.extend(unused.iter().map(|resource| format!("no node uses the {resource}, which will be deleted")));
     resync.finish().await
 }
@@ -151,6 +152,23 @@ impl Resync<'_> {
             self.changed.insert(id.clone());
             if slot.is_master() && keeps_masters {
                 state.slots.insert(id.clone(), Slot { boot: Boot::Failed("its server has been deleted".to_owned()), ..slot });
+            }
+        }
+    }
+
+    /// Finds the masters' version where no Node tells it, so that their successors are not older than etcd's data.
+    fn infer_masters(&mut self, has_servers: bool) {
+        let state = &mut self.step.state;
+        let servers = state.masters().filter(|slot| slot.server.is_some()).count();
+        // An upgrade reaches the default workers after the masters.
+        let workers = state.slots.values().filter(|slot| slot.machine.group == DEFAULT_WORKER && self.changed.contains(&slot.id));
+        let upgraded = workers.map(|slot| slot.machine.clone()).rfind(|machine| machine.image != self.desired.template.image_id);
+        for slot in state.slots.values_mut().filter(|slot| slot.is_master()) {
+            if servers == 1 && self.known.is_some() && slot.server.is_some() && slot.boot == Boot::Waiting {
+                // No other server could have responded.
+                slot.boot = Boot::Up;
+            } else if let Some(worker) = upgraded.as_ref().filter(|_| !has_servers) {
+                slot.machine = slot.machine.clone().with_release_of(worker);
             }
         }
     }

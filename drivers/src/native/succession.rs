@@ -54,7 +54,7 @@ impl Slot {
 
 impl Machine {
     /// Takes the version of Kubernetes from `other`.
-    fn with_release_of(mut self, other: &Self) -> Self {
+    pub(super) fn with_release_of(mut self, other: &Self) -> Self {
         (self.image, self.node.image, self.kube_tag) = (other.image.clone(), other.node.image.clone(), other.kube_tag.clone());
         self
     }
@@ -69,7 +69,10 @@ impl State {
 
     /// Returns the master that has booted last. After an unfinished upgrade, its image is newer than its group's.
     pub(super) fn newest_master(&self) -> Option<&Machine> {
-        self.masters().filter_map(Slot::last_booted).max_by_key(|slot| slot.running_ms).map(|slot| &slot.machine)
+        let booted = self.masters().filter_map(Slot::last_booted).max_by_key(|slot| slot.running_ms);
+        // After a resync, none may be known to have booted.
+        let adopted = || self.masters().find(|slot| self.head.initialized && slot.former.is_none());
+        booted.or_else(adopted).map(|slot| &slot.machine)
     }
 
     /// Returns the masters that have booted, except `leaving`.

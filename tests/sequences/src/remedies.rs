@@ -74,18 +74,29 @@ impl Run {
             (site.has_quorum(), site.has_data(), site.api_works())
         };
         let masters = items(&self.cluster["master_addresses"]).len();
-        let node = named_node(health, refusals).or_else(|| named_node(reason, 0).filter(|_| reason.contains("replace that node")));
+        let obstacle = reason.split_once(": node ").and_then(|(_, rest)| named_node(rest, 0));
+        let obstacle = obstacle.filter(|node| health.contains(node) && refusal.is_empty());
+        let node = obstacle
+            .or_else(|| named_node(health, refusals))
+            .or_else(|| named_node(reason, 0).filter(|_| reason.contains("replace that node")));
         let action = match node {
             _ if says("actions/resync") => Action::Resync,
             _ if !has_quorum && has_data && masters == 1 && !kind.contains("restore") && refusal.is_empty() && round < 4 => {
                 Action::ReplaceMaster
             }
             _ if !has_quorum => Action::RestoreSnapshot,
-            _ if !api_works && says("the CA has expired") && (kind != "cluster.rotate" || round.is_multiple_of(2)) => Action::RotateCa,
+            _ if !api_works
+                && (says("the CA has expired") || says("rotate the CA again"))
+                && (kind != "cluster.rotate" || round.is_multiple_of(2)) =>
+            {
+                Action::RotateCa
+            }
             _ if !api_works && reason.contains("restore a snapshot") => Action::RestoreSnapshot,
             _ if !api_works || says("[load_balancer") => return Ok(None),
             _ if says("rotate the CA again") || reason.contains("rotate the CA again") => Action::RotateCa,
-            _ if refusal.contains("first resize default-master") => {
+            _ if refusal.contains("lose its quorum") && self.has_lost_majority(health) => Action::RestoreSnapshot,
+            _ if refusal.contains("retry the deletion") => Action::DeleteGroup,
+            _ if refusal.contains("first resize default-master") || refusal.contains("another master is missing") => {
                 return Ok(Some((Action::MasterCount, requests::resize(&self.member, "default-master", |count| count, None).await?)));
             }
             _ if refusal.contains("unfinished upgrade") || refusal.contains("cannot upgrade") => Action::Upgrade,
@@ -99,6 +110,12 @@ impl Run {
         };
         let choice = if action == Action::RestoreSnapshot { round } else { 0 };
         Ok(requests::of(&self.member, &self.cluster, action, choice).await?.map(|request| (action, request)))
+    }
+
+    /// Whether the health shows at most half of the masters as working.
+    fn has_lost_majority(&self, health: &str) -> bool {
+        let works = |name: &str| !health.contains(&format!("[{name}.")) && !health.contains(&format!("{name} is not ready"));
+        Some(2 * self.site.lock().masters().filter(|master| works(&master.name)).count() as u64) <= self.cluster["master_count"].as_u64()
     }
 
     /// Follows the warning about nodes that differ from their settings. If they are an upgrade's, the refusal says so.

@@ -140,9 +140,10 @@ pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice:
         Action::Pause => on_operation(member, "pause").await?,
         Action::Snapshot => (format!("POST {CLUSTER}/snapshots"), Value::Null),
         Action::Resync => act("resync", Value::Null),
-        Action::ResetStatus => {
-            (format!("POST /v1/jeroboam/clusters/{}/reset-status", text(&cluster["uuid"])), json!({"status": "UPDATE_FAILED"}))
-        }
+        Action::ResetStatus => (
+            format!("POST /v1/jeroboam/clusters/{}/reset-status", text(&cluster["uuid"])),
+            json!({"status": "UPDATE_FAILED", "reason": "stuck"}),
+        ),
         _ => return Ok(None),
     }))
 }

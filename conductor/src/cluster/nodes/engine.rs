@@ -82,7 +82,10 @@ impl NodeChange<'_> {
     pub(super) async fn await_masters(&mut self, listed: &[ObservedNode], batch: &[Machine]) -> Result<(), Error> {
         let outside = |node: &&ObservedNode| node.master && !batch.iter().any(|machine| machine.name == node.name);
         let masters: Vec<ObservedNode> = listed.iter().filter(outside).cloned().collect();
-        let goal = format!("a healthy control plane before changing {}", survey::named(batch.iter().map(|machine| &machine.name)));
+        let goal = match batch {
+            [] => "a healthy control plane".to_owned(),
+            _ => format!("a healthy control plane before changing {}", survey::named(batch.iter().map(|machine| &machine.name))),
+        };
         self.await_no(goal, |report| survey::api_problem(report).or_else(|| survey::not_up(listed, &masters, report, true))).await?;
         Ok(())
     }

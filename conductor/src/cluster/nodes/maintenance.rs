@@ -63,6 +63,10 @@ impl NodeChange<'_> {
             }
             // Another master may have failed during the drain.
             self.await_masters(&listed, batch).await?;
+        } else if !leaving.is_empty() && listed.iter().filter(|node| node.master && node.ready).count() > 1 {
+            // One that has failed late in its boot may be a member that etcd's quorum needs.
+            listed.retain(|node| node.ready);
+            self.await_masters(&listed, batch).await?;
         }
         self.until_done(|| provisioner.retire_nodes(mark, desired, &ids)).await?;
         let listed = self.list().await?;
@@ -71,6 +75,7 @@ impl NodeChange<'_> {
 
     /// Ends a change: adds masters, brings the groups to their size, and updates the add-ons.
     pub(super) async fn finish_change(&mut self) -> Result<Effect, Error> {
+        self.provisioner.check_changed(self.desired).await?;
         let before = self.list().await?;
         let adds_masters = before.iter().filter(|node| node.master).count() < self.master_count();
         if adds_masters {
