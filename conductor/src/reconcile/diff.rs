@@ -50,9 +50,12 @@ pub(crate) fn between(
     // An open operation reports the cluster's status when it ends, but a rollout needs node readiness meanwhile.
     let rolls = open.iter().any(|operation| operation.roll.is_some());
     // It must not hide an outage of the API, nor its end. Nodes that come and go are no reason to report.
-    let outage = cluster.observed.as_ref().filter(|before| {
-        seen.condition.is_some() && before.health.is_some() && (seen.engine.is_err() || before.health() != Health::Healthy)
-    });
+    // During a CA rotation, a working API may refuse the owner's certificate.
+    let reports = seen.condition.is_some() && open.iter().all(|operation| operation.kind() != operation::Kind::ClusterRotate);
+    let outage = cluster
+        .observed
+        .as_ref()
+        .filter(|before| reports && before.health.is_some() && (seen.engine.is_err() || before.health() != Health::Healthy));
     if cluster.operation.is_none() {
         cluster_diff(view, cluster, seen, &mut observation)?;
     } else if rolls || outage.is_some() {

@@ -62,6 +62,10 @@ impl System {
             Some(format!("{subject} on {} is not ready; if that lasts, replace that master", node.name))
         };
         let failures = [
+            (
+                "nodes",
+                observed.nodes.is_empty().then(|| "all Nodes have been deleted; replace the master, or restore a snapshot".to_owned()),
+            ),
             ("dns", (!self.has_dns).then(|| "the Service kube-system/kube-dns has no ready endpoint".to_owned())),
             ("kube-proxy", (proxies > 0).then(|| format!("pods that are not ready: {proxies}"))),
             ("etcd", failure("etcd", "the member")),

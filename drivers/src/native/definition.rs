@@ -94,7 +94,7 @@ pub(super) fn check_settings(before: &DesiredCluster, after: &DesiredCluster) ->
     }
 }
 
-fn check(before: &DesiredCluster, after: &DesiredCluster, state: &State) -> Result<(), Error> {
+fn check(before: &DesiredCluster, after: &DesiredCluster) -> Result<(), Error> {
     check_settings(before, after)?;
     if let Some((name, remedy)) = ELSEWHERE.into_iter().find(|(name, _)| differs(&before.spec.labels, &after.spec.labels, name)) {
         return Err(Error::Refused(format!("the label {name} cannot be changed; {remedy} instead")));
@@ -106,7 +106,11 @@ fn check(before: &DesiredCluster, after: &DesiredCluster, state: &State) -> Resu
         resolve::draft(&[], after, new, "")?;
         cloud::capabilities::check_node_labels(new).map_err(Error::Refused)?;
     }
-    // Successors get the image of their group, which would undo a part of the upgrade.
+    Ok(())
+}
+
+/// Successors get the image of their group, which would undo a part of an unfinished upgrade.
+fn check_images(after: &DesiredCluster, state: &State) -> Result<(), Error> {
     let defaults = after.groups.iter().filter(|group| group.is_default);
     let mut upgraded = defaults.flat_map(|group| state.slots.values().filter(|slot| has_other_image(after, group, slot)));
     match upgraded.find(|slot| slot.is_master() || slot.boot == Boot::Up) {
@@ -139,9 +143,13 @@ pub(super) fn divergence(desired: &DesiredCluster, state: &State) -> Option<Stri
     differing.or_else(|| Some(format!("the server of the removed node {} is still being deleted", removed?.name())))
 }
 
+pub(super) fn of_masters(desired: &DesiredCluster) -> Result<String, Error> {
+    Ok(of(desired, super::require(desired.groups.iter().find(|group| group.name == DEFAULT_MASTER))?))
+}
+
 /// Fails if a master lacks the settings of `desired`.
 pub(super) fn check_masters(desired: &DesiredCluster, state: &State) -> Result<(), Error> {
-    let wanted = of(desired, super::require(desired.groups.iter().find(|group| group.name == DEFAULT_MASTER))?);
+    let wanted = of_masters(desired)?;
     match state.masters().map(Slot::serving).find(|slot| slot.machine.definition.as_ref().is_some_and(|own| *own != wanted)) {
         Some(slot) => Err(Error::Refused(format!("{} has got another server since the request; send the change again", slot.name()))),
         None => Ok(()),
@@ -150,7 +158,12 @@ pub(super) fn check_masters(desired: &DesiredCluster, state: &State) -> Result<(
 
 /// Checks a change, and returns the nodes that it replaces or removes, masters first.
 pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &State) -> Result<Vec<Reference>, Error> {
-    check(before, after, state)?;
+    check(before, after)?;
+    // Two masters cannot be upgraded, so their number must be able to change first.
+    let is_same = |(old, new)| of(before, old) == of(after, new);
+    let has_only_masters = check_images(after, state).map(|()| false).or_else(|refusal| {
+        if state.masters().count() == 2 && before.groups.iter().zip(&after.groups).all(is_same) { Ok(true) } else { Err(refusal) }
+    })?;
     let (old_labels, new_labels) = (&before.spec.labels, &after.spec.labels);
     let changes_addons =
         old_labels.keys().chain(new_labels.keys()).any(|name| addons::honours(name) && differs(old_labels, new_labels, name));
@@ -165,7 +178,7 @@ pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &
         let own = state.slots.values().filter(|slot| slot.machine.group == new.name);
         if new.name == DEFAULT_MASTER {
             nodes.splice(0..0, masters(own.collect(), slots::size(new), is_outdated)?);
-        } else {
+        } else if !has_only_masters {
             // Every operation gives up the workers that have failed to boot.
             nodes.extend(own.filter(|slot| !slot.has_failed() && (is_outdated(slot) || has_other_image(after, new, slot))));
         }

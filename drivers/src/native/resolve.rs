@@ -99,6 +99,7 @@ pub(super) async fn config(
         needs_trust: catalog.calls_cloud(desired, cloud)?,
         source: Some(source(desired)),
         proven: None,
+        trial: None,
     })
 }
 

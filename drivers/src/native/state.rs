@@ -185,6 +185,9 @@ pub(super) struct Config {
     /// The options with which a master has last booted, if they have been refreshed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proven: Option<Box<(Options, ApiServer)>>,
+    /// Meanwhile, the [definition](Machine::definition) of a master whose boot proves the present options.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial: Option<String>,
 }
 
 /// The result of a node's boot.
@@ -352,7 +355,7 @@ impl State {
 
     /// Brings the slots up to date with the resources and the nodes' reports, and drops the tokens that have served.
     pub(super) fn synchronize(&mut self) {
-        let Self { head, config, slots, tokens, followers, ledger, .. } = self;
+        let Self { head, slots, tokens, followers, ledger, .. } = self;
         for slot in slots.values_mut() {
             let id = |role: fn(NodeId) -> Role| ledger.live(&role(slot.id.clone())).and_then(|entry| entry.id.clone());
             let (server, port, volume) = (id(Role::Server), id(Role::Port), id(Role::DataVolume));
@@ -373,7 +376,6 @@ impl State {
             }
             if slot.boot == Boot::Up {
                 slot.claim.clone_from(&token.claim);
-                config.iter_mut().filter(|_| slot.is_master()).for_each(|config| config.proven = None);
             }
             slot.boot != Boot::Up
         });

@@ -7,8 +7,8 @@ use openstack::Session;
 use secrets::Secret;
 
 use super::{
-    Native, Settings, api::Api, caches::Caches, capabilities, edit::Edit, owner::Owner, progress::Verdict, resolve, script, spec,
-    state::State,
+    Native, Settings, api::Api, caches::Caches, capabilities, definition, edit::Edit, owner::Owner, progress::Verdict, resolve, script,
+    spec, state::State,
 };
 use crate::{cloud::services, desired::DesiredCluster, error::Error, mark::Mark, provision::Progress};
 
@@ -100,7 +100,13 @@ impl<'a> Step<'a> {
             let (keys, tunnel) = script::generate_keys(self.settings.tunnels && resolve::is_private(self.desired, &config))?;
             (self.state.config, self.state.tunnel, self.keys) = (Some(config), tunnel, Some(keys));
         }
-        resolve::refresh(self.settings, self.desired, super::require(self.state.config.as_mut())?).await
+        let trial = &self.state.require_config()?.trial;
+        let has_passed = self.state.staying(&[]).any(|master| master.machine.definition == *trial);
+        let config = super::require(self.state.config.as_mut())?;
+        config.proven.take_if(|_| has_passed);
+        resolve::refresh(self.settings, self.desired, config).await?;
+        config.trial = config.proven.is_some().then(|| definition::of_masters(self.desired)).transpose()?;
+        Ok(())
     }
 
     /// Returns the cluster's records once the change is complete.

@@ -2,7 +2,7 @@
 //!
 //! It deletes no node that has booted, and builds no server but that of a master whose predecessor an operation has deleted.
 
-use infrastructure::{Reconciler, State as EntryState};
+use infrastructure::{Change, Entry, Reconciler, Role, State as EntryState};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -17,6 +17,8 @@ use crate::{error::Error, limit};
 const QUICK_ROUNDS: u32 = 30;
 const BACKOFF_MS: u64 = 10_000;
 const MAX_BACKOFF_MS: u64 = 3_600_000;
+/// A load balancer that could not be created again gets new attempts after this many rounds.
+const BALANCER_ROUNDS: u32 = 20;
 /// The most passes of one round.
 const MAX_PASSES: usize = 4;
 
@@ -39,7 +41,10 @@ impl Head {
 impl State {
     fn is_unfinished(&self, now_ms: u64) -> bool {
         let is_changing = |state| matches!(state, EntryState::Intended | EntryState::Created | EntryState::Condemned);
-        self.ledger.entries().any(|entry| is_changing(entry.state))
+        // An operation may have ended between the removal of a node and its first pass.
+        let is_unwanted =
+            |entry: &Entry| entry.state == EntryState::Ready && entry.role.node().is_some_and(|node| !self.slots.contains_key(node));
+        self.ledger.entries().any(|entry| is_changing(entry.state) || is_unwanted(entry))
             || self.head.restore.as_ref().is_some_and(|restore| restore.is_unfinished && !restore.is_pending)
             || self.slots.values().any(|slot| slot.boot == Boot::Waiting || self.fallback_ms(slot).is_some_and(|due_ms| due_ms <= now_ms))
     }
@@ -63,6 +68,9 @@ impl Step<'_> {
         let has_dropped = self.drop_unbuilt_masters().await;
         let (spec, rounds) = (self.spec_of(&self.state)?, self.state.head.upkeep.map_or(0, |upkeep| upkeep.rounds));
         let inspection = Reconciler::new(&self.session, &self.cluster).repair(&spec, &self.state.ledger, self.now_ms).await;
+        if inspection.lacks_balancer && rounds.is_multiple_of(BALANCER_ROUNDS) {
+            self.state.change(self.now_ms, &[Change::Retry(Role::Balancer)])?;
+        }
         let has_work = has_dropped || inspection.lacks_balancer || self.state.is_unfinished(self.now_ms);
         if has_work || self.state.ledger.entries().any(|entry| entry.state == EntryState::Abandoned) {
             self.finish_work().await?;

@@ -93,15 +93,27 @@ impl Run {
             }
             _ if !api_works && reason.contains("restore a snapshot") => Action::RestoreSnapshot,
             _ if !api_works || says("[load_balancer") => return Ok(None),
-            _ if says("rotate the CA again") || reason.contains("rotate the CA again") => Action::RotateCa,
+            _ if (says("rotate the CA again") || reason.contains("rotate the CA again")) && !reason.contains("replace that node first") => {
+                Action::RotateCa
+            }
             _ if refusal.contains("lose its quorum") && self.has_lost_majority(health) => Action::RestoreSnapshot,
+            _ if says("[nodes:") && masters == 1 && refusal.is_empty() => Action::ReplaceMaster,
+            _ if says("[nodes:") => Action::RestoreSnapshot,
+            _ if says("the CA has expired") && kind != "cluster.rotate" && refusals > 0 && round.is_multiple_of(3) => Action::RotateCa,
             _ if refusal.contains("retry the deletion") => Action::DeleteGroup,
-            _ if refusal.contains("first resize default-master") || refusal.contains("another master is missing") => {
+            _ if refusal.contains("first resize default-master")
+                || refusal.contains("another master is missing")
+                || (reason.contains("needs 3 masters") && masters == 2 && refusal.is_empty()) =>
+            {
                 return Ok(Some((Action::MasterCount, requests::resize(&self.member, "default-master", |count| count, None).await?)));
             }
             _ if refusal.contains("unfinished upgrade") || refusal.contains("cannot upgrade") => Action::Upgrade,
             Some(node) if refusal.is_empty() || round.is_multiple_of(2) => {
-                return Ok(requests::replace(&self.member, node, 0).await?.map(|request| (Action::ReplaceMaster, request)));
+                match requests::replace(&self.member, node, 0).await? {
+                    // The node that has stopped the operation is gone.
+                    None if !health.contains(node) => Action::Retry,
+                    request => return Ok(request.map(|request| (Action::ReplaceMaster, request))),
+                }
             }
             _ if says("[certificates") => Action::RotateCa,
             _ if operation["state"] != "SUCCEEDED" && operation["retry_of"].is_null() && refusal.is_empty() => Action::Retry,

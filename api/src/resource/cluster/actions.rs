@@ -162,7 +162,9 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
                 details.groups.iter().filter(|other| same_masters(other)).find_map(|other| cluster::master::only(view, other, &remove));
             if let Some(only) = only.filter(|_| driver::maintains_clusters(call, &details.cluster.driver)) {
                 let nodes = model::node::query::of_cluster(view, details.cluster.id)?;
-                if nodes.iter().any(|node| node.group.as_ref() == Some(&only.group) && node.name.as_ref() != Some(&only.name)) {
+                // That resize needs the masters that stay to be ready, so one that is down may go by itself.
+                let is_down = nodes.iter().any(|node| node.name.as_ref() == Some(&only.name) && node.not_ready);
+                if !is_down && nodes.iter().any(|node| node.group.as_ref() == Some(&only.group) && node.name.as_ref() != Some(&only.name)) {
                     let message = "an unfinished change has left further masters; first resize default-master without nodes_to_remove";
                     return Err(Error::class(Class::Conflict, message));
                 }
