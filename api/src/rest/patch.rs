@@ -94,6 +94,19 @@ pub(crate) fn apply_noting(mut document: Object, body: &[u8], rules: &Rules, nam
     Ok(Fields::new(document))
 }
 
+/// Adds to the dictionary `root` the missing entries that the patch removes, so that their removal is no error.
+pub(crate) fn allow_removals(document: &mut Object, root: &str, body: &[u8], rules: &Rules) {
+    let Some((_, Value::Map(entries))) = document.iter_mut().find(|(name, _)| name == root) else { return };
+    // Applying the patch reports its errors.
+    each(body, rules, |operation| {
+        let removed = operation.entry.filter(|_| operation.verb == Verb::Remove && operation.root == root);
+        let missing = removed.filter(|removed| entries.iter().all(|(name, _)| name != removed));
+        entries.extend(missing.map(|name| (name, Value::Text(String::new()))));
+        Ok(())
+    })
+    .ok();
+}
+
 /// Parses a patch and passes each valid operation to `visit`. Fails with the errors of all operations.
 fn each(body: &[u8], rules: &Rules, mut visit: impl FnMut(Operation) -> Result<(), Error>) -> Result<(), Error> {
     let Value::List(items) = json(body)? else {

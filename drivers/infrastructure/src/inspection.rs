@@ -24,6 +24,8 @@ pub struct Inspection {
     pub is_partial: bool,
     /// Whether the load balancer has been deleted.
     pub lacks_balancer: bool,
+    /// The API's port, if the recorded floating IP was not on it before the repairs.
+    pub bare_api_port: Option<String>,
     /// The largest set of masters on one host, if it has several.
     pub on_one_host: Vec<NodeId>,
 }
@@ -34,9 +36,15 @@ impl Inspection {
             spec.wants(&role) && ledger.live(&role).is_none_or(|entry| matches!(observation.presence(entry, now_ms), Presence::Absent))
         };
         let objection = gate::balancer_objection(spec, ledger, observation, spec.masters()).err();
-        let lost_address = || {
-            lacks(Role::BalancerAddress).then(|| "its floating IP was deleted; only an operator can allocate that address again".to_owned())
+        let api = match &spec.balancer {
+            Some(_) => Some((Role::BalancerAddress, Role::Balancer)),
+            None => spec.masters().next().map(|node| (Role::Address(node.clone()), Role::Port(node.clone()))),
         };
+        let bare_api_port = api.and_then(|(address, target)| {
+            let port_of = |role| observation.resource(ledger.live(role)?).map(|resource| resource.port.clone());
+            let port = port_of(&target)?;
+            (port_of(&address).is_some_and(|other| other != port) || lacks(address.clone())).then_some(port)?
+        });
         let mut hosts: BTreeMap<&String, Vec<NodeId>> = BTreeMap::new();
         for node in spec.masters() {
             if let Some(host) = ledger.live(&Role::Server(node.clone())).and_then(|entry| observation.resource(entry)?.host.as_ref()) {
@@ -46,7 +54,8 @@ impl Inspection {
         Self {
             repairs: Vec::new(),
             is_transient: matches!(objection, Some(Objection::Transient(_))),
-            balancer: objection.map(|(Objection::Final(reason) | Objection::Transient(reason))| reason).or_else(lost_address),
+            balancer: objection.map(|(Objection::Final(reason) | Objection::Transient(reason))| reason),
+            bare_api_port,
             is_partial: !observation.errors.is_empty(),
             lacks_balancer: lacks(Role::Balancer),
             on_one_host: hosts.into_values().filter(|masters| masters.len() > 1).max_by_key(Vec::len).unwrap_or_default(),

@@ -95,7 +95,7 @@ pub(crate) async fn list_all<T>(
     client: &Client,
     path: &str,
     fields: Fields,
-    convert: impl Fn(&Value) -> Option<T>,
+    mut convert: impl FnMut(&Value) -> Option<T>,
 ) -> Result<Vec<T>, CallError> {
     let (mut items, mut usage, mut next, mut attempt) = (Vec::new(), Usage::default(), String::new(), 1);
     loop {

@@ -71,9 +71,35 @@ impl System {
             ("etcd", failure("etcd", "the member")),
             ("control_plane", PROGRAMS.iter().find_map(|program| failure(program, program))),
         ];
+        // A kubelet cannot give its own Node that label, so it is missing after a user has deleted the Node.
+        let runs_api = |name: &str| self.control_plane.0.contains_key(&format!("{}-{name}", PROGRAMS[0]));
+        if let Some(node) = observed.nodes.iter().find(|node| !node.master && runs_api(&node.name)) {
+            let warning =
+                format!("{} lacks the label node-role.kubernetes.io/control-plane; add it, and the taint of that name", node.name);
+            observed.health_reason.insert("warning.masters".to_owned(), warning);
+        }
         for (part, failure) in failures.into_iter().filter_map(|(part, failure)| Some((part, failure?))) {
             observed.health_reason.insert(part.to_owned(), failure);
             observed.health = Some(Health::Unhealthy);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observed::ObservedNode;
+
+    #[test]
+    fn a_master_without_its_label_is_only_a_warning() {
+        let pods = PROGRAMS.iter().chain(&["etcd"]).map(|program| (format!("{program}-master-000000"), true));
+        let system = System { has_dns: true, missing_proxies: 0, control_plane: ControlPlane(pods.collect()) };
+        for master in [true, false] {
+            let node = |name: &str, master| ObservedNode { name: name.to_owned(), master, ready: true, ..ObservedNode::default() };
+            let nodes = vec![node("minion-000000", false), node("master-000000", master)];
+            let mut observed = ObservedEngine { nodes, ..ObservedEngine::default() };
+            system.add_health(&mut observed);
+            assert_eq!((observed.health, observed.health_reason.contains_key("warning.masters")), (None, !master));
         }
     }
 }

@@ -4,16 +4,14 @@
 //! pods may have no node at all. So the owner adds a match condition to the webhooks that cover those requests, and upkeep removes it.
 //! The condition's name is the only record, which is therefore right after any kind of restore.
 
-use std::{
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
-    time::Duration,
-};
+use std::time::Duration;
 
 use http::Method;
 use input::percent::encoded;
 use serde_json::{Value, json};
 
 use super::{
+    Settings,
     api::Api,
     state::{Boot, Slot, State},
     step::Step,
@@ -79,12 +77,17 @@ impl Exemption {
     }
 
     /// Makes this the only exemption. No webhook is asked about changes to webhooks.
-    async fn apply(&self, api: &Api<'_>, kind: &str) -> Result<(), Error> {
-        let (path, room) = (format!("/apis/admissionregistration.k8s.io/v1/{kind}webhookconfigurations"), AtomicUsize::new(MAX_CHANGES));
+    async fn apply(&self, api: &Api<'_>, time: Duration) -> Result<(), Error> {
+        let both = async { self.apply_to(api, "mutating").await.and(self.apply_to(api, "validating").await) };
+        limit::with_timeout(time, "update its admission webhooks", Box::pin(both)).await
+    }
+
+    async fn apply_to(&self, api: &Api<'_>, kind: &str) -> Result<(), Error> {
+        let (path, mut room) = (format!("/apis/admissionregistration.k8s.io/v1/{kind}webhookconfigurations"), MAX_CHANGES);
         let change = |configuration: &Value| {
             let needed = list(configuration, "/webhooks").iter().filter_map(|webhook| self.patch(webhook));
-            let patches = Vec::from_iter(needed.take(room.load(Relaxed)));
-            room.fetch_sub(patches.len(), Relaxed);
+            let patches = Vec::from_iter(needed.take(room));
+            room -= patches.len();
             let name = configuration["metadata"]["name"].as_str().filter(|_| !patches.is_empty())?;
             Some((format!("{path}/{}?fieldManager=jeroboam", encoded(name)), Payload::Strategic(json!({"webhooks": patches}))))
         };
@@ -92,15 +95,16 @@ impl Exemption {
         for (path, patch) in list_all(&api.client, &format!("{path}?"), FIELDS, change).await? {
             result = result.and(api.send(Method::PATCH, &path, &patch).await);
         }
-        if room.into_inner() == 0 { Err(Error::State(format!("{MAX_CHANGES} or more {kind} webhooks needed a change"))) } else { result }
+        if room == 0 { Err(Error::State(format!("{MAX_CHANGES} or more {kind} webhooks needed a change"))) } else { result }
     }
 }
 
 impl State {
     /// Returns the exemption that the booting nodes need.
-    fn exemption(&self) -> Option<&'static Exemption> {
+    fn exemption(&self, settings: &Settings) -> Option<&'static Exemption> {
         let is_booting = |slot: &Slot| slot.boot == Boot::Waiting && slot.running_ms.is_some() && slot.hold().is_none();
         match &self.head.restore {
+            _ if !settings.exempts_new_nodes => None,
             Some(restore) if restore.is_pending || restore.operation == self.head.operation => {
                 self.slots.values().any(is_booting).then_some(&RESTORE)
             }
@@ -109,26 +113,20 @@ impl State {
     }
 }
 
-impl Step<'_> {
-    async fn set_exemption(&self, exemption: &Exemption, time: Duration) -> Result<(), Error> {
-        let api = self.api().await?;
-        let both = async { exemption.apply(&api, "mutating").await.and(exemption.apply(&api, "validating").await) };
-        limit::with_timeout(time, "update its admission webhooks", Box::pin(both)).await
-    }
+/// Between operations: ends the exemption, unless a node is still booting.
+pub(super) async fn reconcile(settings: &Settings, api: &Api<'_>, state: &State) -> Result<(), Error> {
+    state.exemption(settings).unwrap_or(&NONE).apply(api, limit::LOOK).await
+}
 
+impl Step<'_> {
     /// During an operation. If this fails and matters, the node's boot reports the webhook.
-    pub(super) async fn admit_booting_nodes(&mut self) {
-        let is_due = self.state.head.exempted_ms.is_none_or(|last_ms| self.now_ms.abs_diff(last_ms) >= INTERVAL_MS);
-        let Some(exemption) = self.state.exemption().filter(|_| is_due) else { return };
-        self.state.head.exempted_ms = Some(self.now_ms);
-        if let Err(error) = self.set_exemption(exemption, ATTEMPT).await {
+    pub(super) async fn admit_booting_nodes(&self) {
+        if let Some(exemption) = self.state.exemption(self.settings)
+            && self.caches.start_exemption(self.desired.id, self.now_ms, INTERVAL_MS)
+            && let Err(error) = async { exemption.apply(&self.api().await?, ATTEMPT).await }.await
+        {
             tracing::debug!(cluster = %self.cluster, %error, "failed to exempt new nodes from admission webhooks; will retry");
         }
-    }
-
-    /// Between operations: ends the exemption, unless a node is still booting.
-    pub(super) async fn reconcile_webhooks(&self) -> Result<(), Error> {
-        self.set_exemption(self.state.exemption().unwrap_or(&NONE), limit::LOOK).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! Holds the observations of the clusters that are changing, between the calls of their operations.
+//! Holds the state of changing clusters between the calls of their operations, where its loss only costs further requests.
 
 use std::{
     collections::BTreeMap,
@@ -12,11 +12,24 @@ use model::id::ClusterId;
 const MAX_CLUSTERS: usize = 1000;
 
 #[derive(Debug, Default)]
-pub(super) struct Caches(Mutex<BTreeMap<ClusterId, (u64, Cache)>>);
+pub(super) struct Caches {
+    observations: Mutex<BTreeMap<ClusterId, (u64, Cache)>>,
+    /// The times of the recent attempts to exempt booting nodes from admission webhooks.
+    exemptions: Mutex<BTreeMap<ClusterId, u64>>,
+}
 
 impl Caches {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterId, (u64, Cache)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.observations.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the cluster's last attempt at an exemption is `interval_ms` old. If so, another counts as made.
+    pub(super) fn start_exemption(&self, cluster: ClusterId, now_ms: u64, interval_ms: u64) -> bool {
+        let mut attempts = self.exemptions.lock().unwrap_or_else(PoisonError::into_inner);
+        attempts.retain(|_, last_ms| now_ms.abs_diff(*last_ms) < interval_ms);
+        let is_due = !attempts.contains_key(&cluster);
+        attempts.entry(cluster).or_insert(now_ms);
+        is_due
     }
 
     /// Under another epoch, another member may have changed the resources.

@@ -161,7 +161,7 @@ pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &
     check(before, after)?;
     // Two masters cannot be upgraded, so their number must be able to change first.
     let is_same = |(old, new)| of(before, old) == of(after, new);
-    let has_only_masters = check_images(after, state).map(|()| false).or_else(|refusal| {
+    let leaves_workers = check_images(after, state).map(|()| false).or_else(|refusal| {
         if state.masters().count() == 2 && before.groups.iter().zip(&after.groups).all(is_same) { Ok(true) } else { Err(refusal) }
     })?;
     let (old_labels, new_labels) = (&before.spec.labels, &after.spec.labels);
@@ -178,7 +178,7 @@ pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &
         let own = state.slots.values().filter(|slot| slot.machine.group == new.name);
         if new.name == DEFAULT_MASTER {
             nodes.splice(0..0, masters(own.collect(), slots::size(new), is_outdated)?);
-        } else if !has_only_masters {
+        } else if !leaves_workers {
             // Every operation gives up the workers that have failed to boot.
             nodes.extend(own.filter(|slot| !slot.has_failed() && (is_outdated(slot) || has_other_image(after, new, slot))));
         }

@@ -9,6 +9,7 @@ use openstack::Collection;
 use serde_json::Value;
 
 use super::{
+    api::Api,
     audit, definition,
     progress::summary,
     state::{self, Boot, HEAD, Head, Slot, State},
@@ -17,6 +18,7 @@ use super::{
 use crate::{desired::DesiredCluster, error::Error, provision::Condition};
 
 pub(super) const BALANCER: &str = "load_balancer";
+pub(super) const ADDRESS: &str = "api_address";
 const CERTIFICATES: &str = "certificates";
 const MEMBERS: &str = "etcd.members";
 /// A certificate that expires within this many days makes its cluster unhealthy.
@@ -64,7 +66,13 @@ impl State {
 
 impl Step<'_> {
     /// Updates the findings. Returns whether another round should follow soon.
-    pub(super) async fn check_health(&mut self, inspection: &Inspection, updated: Result<(), Error>, has_api: bool, rounds: u32) -> bool {
+    pub(super) async fn check_health(
+        &mut self,
+        inspection: &Inspection,
+        updated: Result<(), Error>,
+        api: Option<&Api<'_>>,
+        rounds: u32,
+    ) -> bool {
         let problems = summary(inspection.repairs.iter().filter_map(|result| Some(result.as_ref().err()?.to_string())), "; ");
         let verb = if inspection.is_partial { "checked" } else { "repaired" };
         self.state.note(
@@ -72,22 +80,42 @@ impl Step<'_> {
             (inspection.is_partial || !problems.is_empty()).then(|| format!("not all resources could be {verb}: {problems}")),
         );
         // A poll may still get through on an open connection.
-        let disabled = if has_api { None } else { self.disabled_part().await };
+        let disabled = if api.is_some() { None } else { self.disabled_part().await };
         let balancer = disabled.or_else(|| inspection.balancer.clone());
         if !inspection.is_transient || (rounds >= PATIENT_ROUNDS && !inspection.is_partial) {
             self.state.note(BALANCER, balancer.clone());
+        }
+        if !inspection.is_partial
+            && let Ok(lost) = self.lost_address(inspection).await
+        {
+            self.state.note(ADDRESS, lost);
         }
         let crowded = summary(inspection.on_one_host.iter().map(NodeId::name), ", ");
         self.state.note("warning.placement", (!crowded.is_empty()).then(|| format!("{crowded} run on one host; replace all but one")));
         self.state.note(model::cluster::change::DIVERGENCE, definition::divergence(self.desired, &self.state));
         let is_booting = self.state.masters().any(|slot| slot.boot == Boot::Waiting);
-        let failure = if is_booting || !has_api { None } else { self.check_etcd().await.err() };
+        let failure = match api {
+            Some(api) if !is_booting => self.check_etcd(api).await.err(),
+            _ => None,
+        };
         let is_unsure = failure.is_some() || updated.is_err() || inspection.is_partial || balancer.is_some();
         let failure = failure.filter(|_| rounds >= PATIENT_ROUNDS);
         self.state.note("warning.etcd", failure.map(|error| format!("its members could not be checked: {:.300}", error.to_string())));
         let failure = updated.err().filter(|_| rounds >= PATIENT_ROUNDS);
         self.state.note("warning.upkeep", failure.map(|error| format!("an update is being retried: {:.300}", error.to_string())));
         is_unsure
+    }
+
+    /// An operator may have allocated the API's address again, which gives it an ID that the ledger lacks.
+    async fn lost_address(&self, inspection: &Inspection) -> Result<Option<String>, openstack::Error> {
+        let address = self.state.endpoint().and_then(|endpoint| endpoint.floating.as_deref());
+        let Some((address, port)) = address.zip(inspection.bare_api_port.as_deref()) else { return Ok(None) };
+        let listed = Collection::FLOATING_IPS.list(&self.session, &[("floating_ip_address", address)]).await?;
+        Ok(match listed.iter().find(|found| found["floating_ip_address"] == address) {
+            Some(found) if found["port_id"] == port => None,
+            Some(_) => Some(format!("the floating IP {address} does not lead to the API; associate it with the port {port}")),
+            None => Some(format!("the floating IP {address} was deleted; have an operator allocate it again for the port {port}")),
+        })
     }
 
     /// Names a part of the load balancer that a user has disabled.
@@ -107,8 +135,8 @@ impl Step<'_> {
     }
 
     /// Compares etcd's members with the masters. kubeadm renews all of a master's certificates together, so etcd's stands for them.
-    async fn check_etcd(&mut self) -> Result<(), Error> {
-        let (api, wall_ms) = (self.api().await?, self.desired.ledger.store()?.wall_ms());
+    async fn check_etcd(&mut self, api: &Api<'_>) -> Result<(), Error> {
+        let wall_ms = self.desired.ledger.store()?.wall_ms();
         let masters = Vec::from_iter(self.state.staying(&[]).cloned());
         let responses = join_all(masters.iter().map(|slot| api.etcd_members(slot.name()))).await;
         let expiring = masters.iter().zip(&responses).find_map(|(slot, response)| {

@@ -21,12 +21,12 @@
 //! * A node that has failed ends only the operations that wait for it.
 
 mod admission;
-mod aftermath;
 mod api;
 mod api_server;
 mod audit;
 mod caches;
 mod capabilities;
+mod cleanup;
 mod definition;
 mod describe;
 mod downloads;
@@ -304,8 +304,7 @@ impl Provisioner for Native {
     }
 
     async fn repair(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
-        let call = Box::pin(async { Step::load(self, epoch, cluster).await?.keep_up().await });
-        with_timeout(limit::PROVISION, "respond to a check for drift", call).await
+        Box::pin(self.keep_up(epoch, cluster)).await
     }
 
     async fn condition(&self, epoch: Option<u64>, cluster: &DesiredCluster) -> Result<Option<Condition>, Error> {

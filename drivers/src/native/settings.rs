@@ -18,6 +18,8 @@ pub struct Settings {
     pub snapshots: Option<Store>,
     /// Whether members reach a new cluster whose API has no floating IP through tunnels, instead of a route.
     pub tunnels: bool,
+    /// Whether the owner may exempt booting nodes from the tenant's admission webhooks.
+    pub exempts_new_nodes: bool,
     /// The time from a server's start until its node must have redeemed its token.
     pub boot_timeout: Duration,
     /// The most requests that this member starts per second and service.

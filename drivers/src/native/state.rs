@@ -65,9 +65,6 @@ pub(super) struct Head {
     /// The failure after which the operation only takes its masters back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abort: Option<String>,
-    /// The last attempt to exempt booting nodes from admission webhooks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exempted_ms: Option<u64>,
     /// The region of all resources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,

@@ -42,7 +42,7 @@ pub(super) struct Step<'a> {
     pub now_ms: u64,
     /// Whether the edit has a further part that must wait for nodes.
     pub is_incomplete: bool,
-    caches: &'a Caches,
+    pub caches: &'a Caches,
     /// The keys of a new cluster, until they are saved.
     keys: Option<Secret>,
 }
@@ -65,8 +65,13 @@ impl<'a> Step<'a> {
         Api::new(self.settings, self.desired, &self.state).await
     }
 
+    pub(super) async fn ready_api(&self) -> Option<Api<'a>> {
+        let api = self.api().await.ok()?;
+        api.check_readiness().await.is_ok().then_some(api)
+    }
+
     pub(super) async fn api_is_ready(&self) -> bool {
-        async { self.api().await?.check_readiness().await }.await.is_ok()
+        self.ready_api().await.is_some()
     }
 
     pub(super) fn spec_of(&self, state: &State) -> Result<Spec, Error> {

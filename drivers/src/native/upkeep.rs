@@ -6,12 +6,14 @@ use infrastructure::{Change, Entry, Reconciler, Role, State as EntryState};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    health::BALANCER,
-    members,
+    Native, Settings, admission,
+    api::Api,
+    health::{ADDRESS, BALANCER},
+    members, owner,
     state::{Boot, Head, State},
     step::{Purpose, Step},
 };
-use crate::{error::Error, limit};
+use crate::{desired::DesiredCluster, error::Error, limit};
 
 /// Unfinished work gets a round after each of this many polls, and then ever more rarely.
 const QUICK_ROUNDS: u32 = 30;
@@ -33,7 +35,7 @@ pub(super) struct Upkeep {
 impl Head {
     /// Drops the findings that an operation may end, and asks for a round after it.
     pub(super) fn expect_change(&mut self) {
-        self.findings.retain(|part, _| part == BALANCER);
+        self.findings.retain(|part, _| part == BALANCER || part == ADDRESS);
         self.upkeep = Some(Upkeep::default());
     }
 }
@@ -50,9 +52,34 @@ impl State {
     }
 }
 
+/// Updates the owner's objects in the cluster. Records that may be old cannot tell whether a node still needs its exemption from webhooks.
+async fn update_objects(settings: &Settings, api: &Api<'_>, state: &State, epoch: u64) -> Result<(), Error> {
+    let is_current = state.head.hold(api.desired).is_none() && !state.head.is_suspect(api.desired, epoch);
+    let webhooks = async { if is_current { admission::reconcile(settings, api, state).await } else { Ok(()) } };
+    let (webhooks, members) = tokio::join!(webhooks, limit::with_timeout(limit::LOOK, "store api_url", members::publish(settings, api)));
+    webhooks.and(members)
+}
+
+impl Native {
+    /// Makes one round, and describes its repairs. If the cloud fails, the objects in the cluster are updated nevertheless.
+    pub(super) async fn keep_up(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
+        let round = Box::pin(async { Box::pin(Step::load(self, epoch, cluster).await?.make_round()).await });
+        let result = limit::with_timeout(limit::PROVISION, "respond to a check for drift", round).await;
+        let without_cloud = async {
+            let state = owner::read(cluster).await?;
+            update_objects(&self.settings, &Api::new(&self.settings, cluster, &state).await?, &state, epoch).await
+        };
+        if result.is_err()
+            && let Err(error) = Box::pin(without_cloud).await
+        {
+            tracing::warn!(cluster = %cluster.id, %error, "failed to update api_url and the webhooks in the cluster");
+        }
+        result
+    }
+}
+
 impl Step<'_> {
-    /// Makes one round, and describes its repairs.
-    pub(super) async fn keep_up(mut self) -> Result<Vec<String>, Error> {
+    async fn make_round(mut self) -> Result<Vec<String>, Error> {
         if self.state.config.is_none() {
             return Ok(Vec::new());
         }
@@ -61,8 +88,8 @@ impl Step<'_> {
             self.state.head.upkeep = None;
             self.save().await?;
             // Restored members may have moved, and a resync reads the cluster's Nodes.
-            let failure =
-                if self.state.head.initialized { self.admit_members().await.and(self.publish_members().await).err() } else { None };
+            let update = Box::pin(async { update_objects(self.settings, &self.api().await?, &self.state, self.epoch).await });
+            let failure = if self.state.head.initialized { self.admit_members().await.and(update.await).err() } else { None };
             return Ok(Vec::from_iter(failure.map(|error| error.to_string())));
         }
         let has_dropped = self.drop_unbuilt_masters().await;
@@ -75,10 +102,12 @@ impl Step<'_> {
         if has_work || self.state.ledger.entries().any(|entry| entry.state == EntryState::Abandoned) {
             self.finish_work().await?;
         }
-        let (admitted, has_api) = tokio::join!(self.admit_members(), self.api_is_ready());
-        let restored = Box::pin(self.finish_stopped_restore(has_api)).await;
-        let updated = restored.and(if has_api { self.update_objects().await } else { Ok(()) });
-        let is_unsure = self.check_health(&inspection, admitted.and(updated), has_api, rounds).await;
+        let (admitted, api) = tokio::join!(self.admit_members(), self.ready_api());
+        let mut updated = admitted.and(Box::pin(self.finish_stopped_restore(api.as_ref())).await);
+        if let Some(api) = &api {
+            updated = updated.and(Box::pin(update_objects(self.settings, api, &self.state, self.epoch)).await);
+        }
+        let is_unsure = self.check_health(&inspection, updated, api.as_ref(), rounds).await;
         let backoff_ms = match has_work {
             true => Some(BACKOFF_MS * u64::from(rounds.saturating_sub(QUICK_ROUNDS))),
             false => is_unsure.then(|| BACKOFF_MS.saturating_mul(2_u64.saturating_pow(rounds))),
@@ -89,15 +118,6 @@ impl Step<'_> {
         self.save().await?;
         let results = inspection.repairs.into_iter();
         Ok(results.map(|result| result.map_or_else(|problem| problem.to_string(), |role| format!("repaired the {role}"))).collect())
-    }
-
-    async fn publish_members(&self) -> Result<(), Error> {
-        limit::with_timeout(limit::LOOK, "store api_url", members::publish(self.settings, &self.api().await?)).await
-    }
-
-    async fn update_objects(&self) -> Result<(), Error> {
-        let (webhooks, members) = tokio::join!(self.reconcile_webhooks(), self.publish_members());
-        webhooks.and(members)
     }
 
     async fn finish_work(&mut self) -> Result<(), Error> {

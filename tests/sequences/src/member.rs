@@ -187,6 +187,7 @@ impl Installation {
             autoscaler_address: None,
             snapshots: Some(native::Store::Directory(self.snapshots.path().to_owned())),
             tunnels: false,
+            exempts_new_nodes: true,
             boot_timeout: Duration::from_secs(60),
             requests_per_second: NonZeroU32::MAX,
             concurrent_requests: 1000.try_into()?,

@@ -134,6 +134,7 @@ pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice:
             return Ok(snapshots(member).await?.iter().rev().skip(1).cycle().nth(choice).map(delete));
         }
         Action::Undo if text(&last_operation(member).await?["kind"]).contains("upgrade") => upgrade(text(&cluster["cluster_template_id"])),
+        Action::Undo if choice == 5 => (format!("PATCH {CLUSTER}"), json!([{"op": "remove", "path": "/labels/kubescheduler_options"}])),
         Action::Undo => patch("/master_flavor_id", cluster["master_flavor_id"].clone()),
         Action::Retry => on_operation(member, "retry").await?,
         Action::Cancel => on_operation(member, "cancel").await?,

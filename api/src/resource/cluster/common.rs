@@ -140,6 +140,12 @@ pub(super) fn read_patch(
     let mut named = Vec::new();
     let mut document = changeable(details);
     document.extend(fixed.iter().cloned());
+    let in_place = rules.dictionaries.contains(&"labels") && IN_PLACE.iter().all(|name| fixed.iter().any(|(field, _)| field == name));
+    let can_change = in_place && driver::maintains_clusters(call, &details.cluster.driver);
+    // Nodes may have a label that a failed change has not stored.
+    if can_change && is_unfinished(&details.cluster) {
+        patch::allow_removals(&mut document, "labels", &call.body, rules);
+    }
     let mut fields = patch::apply_noting(document, &call.body, rules, &mut named)?;
     let named = |name: &str| named.iter().any(|root| root == name);
     // The current count may be one that this microversion cannot request.
@@ -147,8 +153,6 @@ pub(super) fn read_patch(
     let node_count = node_count.or(model::defaults::NODE_COUNT);
     let health = health(&mut fields);
     let reason = fields.dictionary_within("health_status_reason", REASON_BYTES).some();
-    let in_place = rules.dictionaries.contains(&"labels") && IN_PLACE.iter().all(|name| fixed.iter().any(|(field, _)| field == name));
-    let can_change = in_place && driver::maintains_clusters(call, &details.cluster.driver);
     let target = can_change.then(|| read_target(&mut fields, details, &named)).flatten();
     for (name, before) in fixed.into_iter().filter(|(name, _)| !(can_change && IN_PLACE.contains(&name.as_str()))) {
         if !same(&before, &fields.take(&name)) {

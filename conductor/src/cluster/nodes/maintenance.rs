@@ -20,14 +20,14 @@ impl NodeChange<'_> {
     }
 
     /// Whether the API and these nodes are ready.
-    async fn is_sound(&self, nodes: &[Machine]) -> Result<bool, Error> {
+    async fn are_ready(&self, nodes: &[Machine]) -> Result<bool, Error> {
         let Ok(report) = self.report().await? else { return Ok(false) };
         Ok(report.api_problem.is_none() && nodes.iter().all(|node| report.nodes.iter().any(|known| known.name == node.name && known.ready)))
     }
 
     /// The remedy for a broken cluster never depends on its snapshot.
-    async fn try_back_up(&mut self) -> Result<(), Error> {
-        if self.is_sound(&[]).await?
+    pub(super) async fn try_back_up(&mut self) -> Result<(), Error> {
+        if self.are_ready(&[]).await?
             && let Err(error) = self.back_up().await
         {
             tracing::warn!(cluster = %self.desired.id, %error, "going on without a snapshot of the present state");
@@ -41,7 +41,7 @@ impl NodeChange<'_> {
         let mut listed = self.list().await?;
         let (leaving, masters) = (survey::of_batch(&listed, batch), listed.iter().filter(|node| node.master).count());
         // A master that has not booted serves nothing, and the API may be down because it is the only one.
-        let is_rescue = masters == 1 && batch.iter().any(|node| node.master && node.pinned) && !self.is_sound(batch).await?;
+        let is_rescue = masters == 1 && batch.iter().any(|node| node.master && node.pinned) && !self.are_ready(batch).await?;
         if is_rescue && !leaving.is_empty() {
             self.try_back_up().await?;
         }

@@ -64,7 +64,11 @@ impl Client<'_> {
         for json in found {
             let Some(mut resource) = parse::resource(kind, &json, &self.tag()) else { continue };
             match (kind, parse::text(&json["pools"][0]["id"])) {
-                (Kind::Router, _) => resource.parts = self.interfaces(&resource.id).await?,
+                (Kind::Router, _) => {
+                    resource.parts = self.interfaces(&resource.id).await?;
+                    // The members may be on another of its subnets.
+                    resource.blocks_egress &= !matches!(&resource.parts, Parts::Subnets(subnets) if subnets.len() > 1);
+                }
                 (Kind::Balancer, Some(pool)) if resource.health == Health::Ready => resource.parts = self.members(pool).await?,
                 _ => {}
             }

@@ -91,3 +91,39 @@ async fn an_only_master_stays_if_nova_would_refuse_its_image_or_flavor() {
         assert!(reason.contains(cause) && world.list("servers") == servers, "{reason}");
     }
 }
+
+#[tokio::test]
+async fn the_health_follows_the_loss_and_the_return_of_the_apis_floating_ip() {
+    for masters in [1, 3] {
+        let mut world = World::new(masters, 0).await;
+        let url = world.create().await.unwrap().api_address.unwrap();
+        let is_of_api = |address: &serde_json::Value| url.contains(&format!("/{}:", address["floating_ip_address"].as_str().unwrap()));
+        let original = world.list("floatingips").into_iter().find(is_of_api).unwrap();
+        let finding_with = async |port: Option<&serde_json::Value>| {
+            let again = port.map(|port| json!({"id": "new", "floating_ip_address": original["floating_ip_address"], "port_id": port}));
+            world.backend.cloud(|cloud| {
+                cloud.resources.all("floatingips").retain(|address| !is_of_api(address));
+                cloud.resources.all("floatingips").extend(again);
+            });
+            world.store.log().now_ms += 600_000;
+            world.driver.repair(1, &world.desired).await.unwrap();
+            world.driver.condition(Some(1), &world.desired).await.unwrap().unwrap().findings.remove("api_address")
+        };
+        assert!(finding_with(None).await.unwrap().contains("was deleted"));
+        assert!(finding_with(Some(&json!(null))).await.unwrap().contains("associate it"));
+        assert_eq!(finding_with(Some(&original["port_id"])).await, None);
+    }
+}
+
+#[tokio::test]
+async fn a_router_without_a_gateway_keeps_a_master_unless_it_has_another_way_out() {
+    let mut world = World::new(3, 0).await;
+    world.create().await.unwrap();
+    world.backend.cloud(|cloud| cloud.resources.all("routers")[0]["external_gateway_info"] = json!(null));
+    assert!(replace(&mut world, "master-000001").await.unwrap_err().contains("has no gateway"));
+    let router = world.list("routers")[0]["id"].clone();
+    let mut interface = world.list("ports").into_iter().find(|port| port["device_id"] == router).unwrap();
+    (interface["id"], interface["fixed_ips"]) = (json!("second"), json!([{"subnet_id": "of the members", "ip_address": "192.0.2.1"}]));
+    world.backend.cloud(|cloud| cloud.resources.all("ports").push(interface));
+    replace(&mut world, "master-000001").await.unwrap();
+}

@@ -29,6 +29,7 @@ pub(crate) fn settings(backend: &Backend) -> native::Settings {
     native::Settings {
         snapshots: None,
         tunnels: false,
+        exempts_new_nodes: true,
         cloud,
         join_url: "https://api.test/v1/join".to_owned(),
         autoscaler_address: Some("api.test:9515".to_owned()),

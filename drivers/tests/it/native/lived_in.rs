@@ -147,3 +147,17 @@ async fn a_cluster_learns_the_members_new_url_ca_and_range() {
     let rules = json!(world.list("security_groups")).to_string();
     assert_eq!(["192.0.2.0/24", "127.9.0.0/16", "127.0.0.0/8"].map(|range| rules.contains(range)), [true, true, false]);
 }
+
+#[tokio::test]
+async fn the_objects_in_a_cluster_are_updated_while_the_cloud_is_down() {
+    let mut world = World::new(1, 0).await;
+    let api = create(&mut world).await;
+    reconfigure(&mut world, |settings| {
+        settings.join_url = "https://new.test/v1/join".to_owned();
+        settings.cloud.auth_url += "/missing";
+    });
+    world.driver.repair(2, &world.desired).await.unwrap_err();
+    let published = api.with(|kubernetes| kubernetes.get(KUBELET_CONFIG));
+    assert!(published["metadata"]["annotations"]["jeroboam.members"].as_str().unwrap().starts_with("https://new.test/v1/join "));
+    assert!(api.received().iter().any(|request| request.path.ends_with("/validatingwebhookconfigurations")));
+}

@@ -28,6 +28,7 @@ impl Reader<'_> {
             autoscaler_address: self.optional("autoscaler.advertise", Self::autoscaler_address)?,
             snapshots: self.optional("drivers.openstack.snapshot_store", Self::snapshot_store)?,
             tunnels: self.flag("drivers.openstack.tunnels")?,
+            exempts_new_nodes: self.flag("drivers.openstack.exempt_new_nodes")?,
             boot_timeout: self.duration("drivers.openstack.boot_timeout")?,
             requests_per_second: limit("drivers.openstack.requests_per_second")?,
             concurrent_requests: limit("drivers.openstack.concurrent_requests")?,

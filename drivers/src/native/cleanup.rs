@@ -3,7 +3,11 @@
 use http::Method;
 use infrastructure::spec::NodeId;
 
-use super::{api::KnownNode, state::Slot, step::Step};
+use super::{
+    api::{Api, KnownNode},
+    state::Slot,
+    step::Step,
+};
 use crate::{error::Error, kubernetes::client::Payload};
 
 const RESTORED: &str = "a restore has been stopped too late: the snapshot replaces the cluster's data; replace workers that stay not ready";
@@ -32,17 +36,14 @@ impl Step<'_> {
     }
 
     /// Goes on with a restore whose operation has ended after it had given up the masters.
-    pub(super) async fn finish_stopped_restore(&mut self, has_api: bool) -> Result<(), Error> {
+    pub(super) async fn finish_stopped_restore(&mut self, api: Option<&Api<'_>>) -> Result<(), Error> {
         let Some(restore) = self.state.head.restore.clone().filter(|restore| restore.is_unfinished) else { return Ok(()) };
         self.state.head.findings.insert("warning.restore".to_owned(), RESTORED.to_owned());
-        if restore.is_pending || !has_api {
-            return Ok(());
-        }
-        let api = self.api().await?;
+        let Some(api) = api.filter(|_| !restore.is_pending) else { return Ok(()) };
         let orphans = Vec::from_iter(api.nodes().await?.into_iter().filter(|node| self.is_orphan(node)));
         for node in orphans.iter().take(MAX_DELETIONS) {
             api.send(Method::DELETE, &format!("/api/v1/nodes/{}", node.name), &Payload::Nothing).await?;
         }
-        if orphans.is_empty() { self.state.restart_restored_pods(&api, &restore.operation).await?.map(drop) } else { Ok(()) }
+        if orphans.is_empty() { self.state.restart_restored_pods(api, &restore.operation).await?.map(drop) } else { Ok(()) }
     }
 }
