@@ -9,6 +9,7 @@ mod log;
 mod command;
 
 mod cargo;
+mod checkpoint;
 mod daemon;
 mod files;
 mod install;
@@ -18,6 +19,7 @@ mod node_image;
 mod package;
 mod playground;
 mod services;
+mod skips;
 mod source_times;
 mod steps;
 mod suites;

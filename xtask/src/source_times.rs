@@ -14,14 +14,20 @@ use anyhow::{Context, Result};
 
 use crate::files;
 
+/// Returns the hash of each file in `root` that git does not ignore.
+pub(crate) fn hashes(root: &str) -> Result<BTreeMap<String, String>> {
+    let listed = cmd!("git -C {root} ls-files -z --cached --others --exclude-standard").read()?;
+    let paths: Vec<_> =
+        listed.split('\0').filter(|path| fs::symlink_metadata(format!("{root}/{path}")).is_ok_and(|file| file.is_file())).collect();
+    let hashes = cmd!("git -C {root} hash-object --no-filters --stdin-paths").input(paths.join("\n")).read()?;
+    Ok(paths.into_iter().map(str::to_owned).zip(hashes.lines().map(str::to_owned)).collect())
+}
+
 /// Makes the times of the sources in `root` right for the build that `record` describes, and updates the record.
 pub(crate) fn align(root: &str, record: &str) -> Result<()> {
     let git = |arguments: &[&str]| cmd!("git -C {root} {arguments...}");
-    let listed = git(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"]).read()?;
-    let paths: Vec<_> =
-        listed.split('\0').filter(|path| fs::symlink_metadata(format!("{root}/{path}")).is_ok_and(|file| file.is_file())).collect();
-    let hashes = git(&["hash-object", "--no-filters", "--stdin-paths"]).input(paths.join("\n")).read()?;
-    let sources = || paths.iter().copied().zip(hashes.lines());
+    let hashes = hashes(root)?;
+    let sources = || hashes.iter().map(|(path, hash)| (path.as_str(), hash.as_str()));
     // A new clone may have the path of the last one.
     let checkout = format!("{root} {:?}", fs::metadata(root)?.created().ok());
 

@@ -5,13 +5,16 @@ use std::{collections::BTreeMap, fs::File, io::IsTerminal, sync::Mutex, time::In
 use anyhow::{Result, anyhow, bail, ensure};
 
 use crate::{
+    checkpoint::Checkpoint,
     command::{self, SKIPPED, Skipped},
-    files, log, wait,
+    files, log, skips, wait,
 };
 
 pub(crate) struct Steps {
     began: Instant,
     logs: String,
+    expected_skips: skips::Expected,
+    checkpoint: Option<Checkpoint>,
     tally: Mutex<Tally>,
 }
 
@@ -28,8 +31,13 @@ struct Tally {
 }
 
 impl Steps {
-    pub(crate) fn new() -> Self {
-        Self { began: Instant::now(), logs: files::cache("logs"), tally: Mutex::default() }
+    pub(crate) fn new(expected_skips: skips::Expected) -> Self {
+        Self { began: Instant::now(), logs: files::cache("logs"), expected_skips, checkpoint: None, tally: Mutex::default() }
+    }
+
+    /// Leaves out the steps that have passed before, unless they are selected by name.
+    pub(crate) fn resuming(self, checkpoint: Checkpoint) -> Self {
+        Self { checkpoint: Some(checkpoint), ..self }
     }
 
     fn tally(&self) -> std::sync::MutexGuard<'_, Tally> {
@@ -55,15 +63,31 @@ impl Steps {
         unmatched.map_or(Ok(()), |(text, _)| bail!("no step's name contains {text:?}"))
     }
 
-    /// Runs a step for which a skip is a failure.
+    /// Like [`Self::prepare`], for a step for which any skip is a failure.
     pub(crate) fn require(&self, name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
-        self.run(name, || work().map_err(|error| anyhow!("{error:#}")))
+        self.prepare(name, || work().map_err(|error| anyhow!("{error:#}")))
+    }
+
+    /// Runs a step that later ones depend on, so a suite that resumes runs it again.
+    pub(crate) fn prepare(&self, name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
+        self.execute(name, None, work)
     }
 
     pub(crate) fn run(&self, name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
+        self.execute(name, self.checkpoint.as_ref(), work)
+    }
+
+    fn execute(&self, name: &str, checkpoint: Option<&Checkpoint>, work: impl FnOnce() -> Result<()>) -> Result<()> {
         if !self.tally().selects(name) {
             return Ok(());
         }
+        if let Some(log) = checkpoint.and_then(|checkpoint| checkpoint.passed(name)).filter(|_| self.tally().selection.is_empty()) {
+            self.tally().count(&log);
+            println!("{name:<52}ok in an earlier run");
+            return Ok(());
+        }
+        checkpoint.map(|checkpoint| checkpoint.forget(name)).transpose()?;
+        let allows_skips = skips::are_allowed()?;
         let (path, began) = (format!("{}/{}.log", self.logs, name.replace(' ', "-")), Instant::now());
         files::write(&path, "")?;
         let verbose = files::variable("VERBOSE").is_some();
@@ -81,16 +105,22 @@ impl Steps {
         if let Some(mut follower) = follower {
             follower.kill().and_then(|()| follower.wait())?;
         }
-        let (seconds, mut tally) = (began.elapsed().as_secs(), self.tally());
-        match (status, tally.count(&files::read(&path)?)) {
+        let (seconds, log) = (began.elapsed().as_secs(), files::read(&path)?);
+        let unexpected = skips::unexpected(self.expected_skips, &log);
+        checkpoint.filter(|_| status == 0 && unexpected.is_none()).map(|checkpoint| checkpoint.record(name, &log)).transpose()?;
+        let mut tally = self.tally();
+        match (status, tally.count(&log)) {
+            (0 | SKIPPED, _) if unexpected.is_some() && !allows_skips => {
+                println!("{name:<52}FAILED: an unexpected skip: {}\nJEROBOAM_SKIPS=any accepts it", unexpected.unwrap_or_default());
+                tally.fail(name)?;
+            }
             (0, 0) => println!("{name:<52}ok   {seconds:4} s"),
             (0, skipped) => println!("{name:<52}ok   {seconds:4} s, {skipped} skipped"),
             // A skip without a reason is a failure.
             (SKIPPED, 1..) => println!("{name:<52}skipped"),
             _ => {
                 println!("{name:<52}FAILED after {seconds} s\n{}\nthe whole output: {path}", files::tail(&path, 60));
-                tally.failed.push(name.to_owned());
-                ensure!(tally.keep_going, "FAILED: {name}");
+                tally.fail(name)?;
             }
         }
         wait::check_interrupt()
@@ -107,11 +137,17 @@ impl Steps {
         }
         println!("{} passed, 0 failed, {} skipped", tally.passed, tally.skips.values().sum::<usize>());
         println!("{suite}: PASS ({} s)", self.began.elapsed().as_secs());
-        Ok(())
+        self.checkpoint.iter().filter(|_| tally.selection.is_empty()).try_for_each(Checkpoint::clear)
     }
 }
 
 impl Tally {
+    fn fail(&mut self, name: &str) -> Result<()> {
+        self.failed.push(name.to_owned());
+        ensure!(self.keep_going, "FAILED: {name}");
+        Ok(())
+    }
+
     /// A step that is left out counts as skipped.
     fn selects(&mut self, name: &str) -> bool {
         let matches = self.selection.iter_mut().filter(|(text, _)| name.contains(*text)).map(|(_, matched)| *matched = true).count();
@@ -126,12 +162,11 @@ impl Tally {
     fn count(&mut self, log: &str) -> usize {
         let passed: usize =
             log.lines().filter_map(|line| line.strip_prefix("test result: ok. ")?.split(' ').next()?.parse::<usize>().ok()).sum();
-        let after = |marker: &'static str| log.lines().filter_map(move |line| Some(line.split_once(marker)?.1));
         // To cargo, a test that has skipped itself has passed.
-        self.passed += passed.saturating_sub(after("SKIPPED").count());
-        let reasons: Vec<_> = after("SKIPPED").chain(after("... ignored")).collect();
+        self.passed += passed.saturating_sub(log.lines().filter(|line| line.contains("SKIPPED")).count());
+        let reasons: Vec<_> = skips::reasons(log).collect();
         for reason in &reasons {
-            *self.skips.entry(format!("SKIPPED: {}", reason.trim_start_matches([':', ',', ' ']))).or_default() += 1;
+            *self.skips.entry(format!("SKIPPED: {reason}")).or_default() += 1;
         }
         reasons.len()
     }
@@ -177,7 +212,7 @@ mod tests {
 
     fn steps() -> (tempfile::TempDir, Steps) {
         let (directory, logs) = files::temporary().unwrap();
-        (directory, Steps { logs, ..Steps::new() })
+        (directory, Steps { logs, ..Steps::new(&[&["no tool"]]) })
     }
 
     #[test]
@@ -196,6 +231,43 @@ mod tests {
         assert_eq!(steps.tally().skips.len(), 1);
         assert!(steps.require("linter", missing).is_err());
         assert!(steps.run("silent", || cmd!("sh -c 'exit 77'").run()).is_err());
+    }
+
+    #[test]
+    fn an_unexpected_skip_fails() {
+        let (_directory, steps) = steps();
+        let results = [steps.run("step", || skip!("no cloud")), steps.run("test", || cmd!("echo test a ... ignored").run())];
+        assert_eq!(results.map(|result| result.is_ok()), [skips::are_allowed().unwrap(); 2]);
+    }
+
+    #[test]
+    fn a_suite_resumes_only_on_the_same_sources_and_until_it_has_passed() {
+        let (_directory, base) = files::temporary().unwrap();
+        let edit = |text: &str| files::write(&format!("{base}/checkout/file"), text);
+        edit("first").and_then(|()| cmd!("git init -q {base}/checkout").quietly()).unwrap();
+        let run = |failing: &str, selection: &[&str]| {
+            let ((_logs, steps), mut ran) = (steps(), String::new());
+            let steps = steps.resuming(Checkpoint::new(format!("{base}/passed"), format!("{base}/checkout")).unwrap());
+            let mut work = |name| {
+                ran += name;
+                ensure!(!failing.contains(name));
+                if failing.contains('!') { edit("during the run") } else { Ok(()) }
+            };
+            steps.keep_going();
+            steps.prepare("p", || work("p")).unwrap();
+            steps.select(selection);
+            ["a", "b"].into_iter().for_each(|name| steps.run(name, || work(name)).unwrap());
+            // The summary would print them, and `make test` would take that for a skip of this test.
+            steps.tally().skips.clear();
+            assert_eq!(steps.summarize("suite").is_ok(), failing.is_empty());
+            ran
+        };
+        assert_eq!([run("b", &[]), run("b", &[]), run("", &[]), run("b", &[])], ["pab", "pb", "pb", "pab"]);
+        assert_eq!([run("a", &["a"]), run("b", &[])], ["pa", "pab"], "a later failure outweighs a pass");
+        for failing in ["b!", "b"] {
+            edit("second").unwrap();
+            assert_eq!(run(failing, &[]), "pab");
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 
 use crate::{
     cargo,
+    checkpoint::Checkpoint,
     command::{self, Failed, SKIPPED, Variables},
     files::{self, cache, target},
     install, node_image,
@@ -35,6 +36,8 @@ const LANES: [(&str, &[&str]); 3] = [
 
 /// Runs one campaign with these arguments, or else all.
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {
+    // Before the builds, so that it describes their sources.
+    let checkpoint = arguments.is_empty().then(|| Checkpoint::of_suite("chaos")).transpose()?;
     let named = |campaign| arguments.contains(&campaign);
     // Apart, so that the member has the features of the packaged one. The campaigns run copies, which a later build cannot replace.
     for (package, program) in [("jeroboam", "jeroboam"), ("jepsen", "chaos")] {
@@ -51,7 +54,7 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     if named("local") {
         node_image::kubernetes(None)?;
     }
-    if arguments.is_empty() { all() } else { campaign(arguments) }
+    checkpoint.map_or_else(|| campaign(arguments), |checkpoint| all(&checkpoint))
 }
 
 /// Keystone and Kubernetes run only during the campaigns that use them.
@@ -74,10 +77,14 @@ fn campaign(arguments: &[&str]) -> Result<()> {
         .run()
 }
 
-fn all() -> Result<()> {
+fn all(checkpoint: &Checkpoint) -> Result<()> {
     let results = std::sync::Mutex::new(Vec::new());
     let lane = |campaigns: &[&'static str]| {
         campaigns.iter().try_for_each(|line| {
+            if checkpoint.passed(line).is_some() {
+                say!("{line}: passed in an earlier run");
+                return Ok(());
+            }
             say!("{line}");
             let (began, result) = (Instant::now(), campaign(&line.split(' ').collect::<Vec<_>>()));
             result.as_ref().err().inspect(|error| say!("{error:#}"));
@@ -88,7 +95,8 @@ fn all() -> Result<()> {
                 .filter(|error| !error.is::<Failed>() && !error.is::<command::Skipped>())
                 .map_or(command::status(&result), |_| 2);
             results.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push((status, began.elapsed().as_secs(), *line));
-            crate::wait::check_interrupt()
+            crate::wait::check_interrupt()?;
+            if status == 0 { checkpoint.record(line, "") } else { Ok(()) }
         })
     };
     lane(ALONE)?;
@@ -102,7 +110,7 @@ fn all() -> Result<()> {
     lanes.into_iter().collect::<Result<()>>()?;
     let status = verdict(results.iter().map(|result| result.0));
     ensure!(status == 0, Failed { status, message: "not every campaign passed".to_owned() });
-    Ok(())
+    checkpoint.clear()
 }
 
 /// A violation (1) outranks an unknown verdict (2) or a crash of the harness, and those outrank a skipped campaign.

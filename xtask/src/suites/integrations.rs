@@ -97,7 +97,7 @@ pub(crate) fn tests_on_openstack(variables: &[(&str, String)]) -> Result<()> {
 
 /// The drivers' tests and `chaos cloud` with these arguments; then the cluster campaign on the test cloud, for both drivers.
 pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
-    let (steps, chaos, member) = (Steps::new(), program("chaos"), program("jeroboam"));
+    let (steps, chaos, member) = (Steps::new(crate::skips::OPENSTACK), program("chaos"), program("jeroboam"));
     cargo::build(&[])?;
     let (cloud, all_stacks) = (openstack_up(&["barbican", "octavia"])?, [("JEROBOAM_TEST_ALL_STACKS", "1".to_owned())]);
     steps.run("drivers on a real OpenStack", || tests_on_openstack(&all_stacks))?;

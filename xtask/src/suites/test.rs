@@ -5,10 +5,12 @@ use anyhow::{Context, Result, ensure};
 use super::{conformance, docs, installation, integrations, lint, recordings, virtual_machine};
 use crate::{
     cargo::{self, program},
+    checkpoint::Checkpoint,
     command::{self, Command, Variables},
     files::{self, cache, target, variable},
     machines, node_image, package,
     services::{clients, keystone::Keystone, kubernetes::Kubernetes},
+    skips,
     steps::{Steps, in_parallel, side_by_side},
     wait::Cleanup,
 };
@@ -32,7 +34,7 @@ const LONG: &str = "golden::apply_is_unchanged random::replicas_stay_equal key_p
     five_hundred_nodes healing::a_failed_replacement healing::a_cancelled_healing native::a_lost_write_at_any_point";
 
 pub(crate) fn check() -> Result<()> {
-    let steps = Steps::new();
+    let steps = Steps::new(skips::CHECK);
     side_by_side(|| lint::rust(&steps).and_then(|()| build_tests(&steps)), || lint::scripts(&steps))?;
     steps.run("tests", || {
         LONG.split_whitespace().chain([WITH_PROCESSES]).for_each(|name| say!("SKIPPED: {name} takes long; `make test` runs it"));
@@ -43,7 +45,7 @@ pub(crate) fn check() -> Result<()> {
 }
 
 pub(crate) fn test() -> Result<()> {
-    let steps = Steps::new();
+    let steps = Steps::new(skips::TEST);
     let (_keystone, variables) = lint_and_build(&steps)?;
     let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
     steps.run("tests", || rust_tests(|_| true, &variables, &[]))?;
@@ -57,7 +59,7 @@ pub(crate) fn test() -> Result<()> {
 }
 
 pub(crate) fn full(selection: &[&str]) -> Result<()> {
-    let steps = Steps::new();
+    let steps = Steps::new(skips::FULL).resuming(Checkpoint::of_suite("test-full")?);
     steps.check_selection(selection, || full_steps(&steps, Variables::new()))?;
     let (_keystone, variables) = lint_and_build(&steps)?;
     steps.keep_going();
@@ -70,8 +72,8 @@ fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
     // First, because it is the quickest of the steps that `make test` lacks, and any comment can break it.
     steps.run("the developers' manual", docs::rustdoc)?;
     steps.run("planted bugs", || planted(&[]))?;
-    steps.run("a member with fault points", cargo::build_faulty)?;
-    steps.run("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
+    steps.prepare("a member with fault points", cargo::build_faulty)?;
+    steps.prepare("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
     steps.run("tests", || rust_tests(|target| target != ON_CLUSTERS, &variables, NO_CLOUD))?;
     sequence_sample(steps, &["--count", "300"])?;
     // The simulations do not depend on real time, and the steps with real programs often wait for it.
@@ -123,7 +125,7 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     steps.run("a kubeadm cluster on the test cloud", integrations::kubeadm)?;
     // Last, because its services stay in Keystone's catalog. The conformance suites use them too, and install OpenTofu for the import.
     let mut _openstack = Cleanup::default();
-    steps.run("tests on OpenStack", || {
+    steps.prepare("tests on OpenStack", || {
         _openstack = integrations::openstack_up(&["barbican"])?;
         integrations::tests_on_openstack(&[])
     })?;
@@ -161,7 +163,7 @@ fn installations(steps: &Steps) -> Result<()> {
 }
 
 fn build_tests(steps: &Steps) -> Result<()> {
-    steps.run("building the tests", || cargo::dev(&["test", "--workspace", "--no-run", "--locked"])?.run())
+    steps.prepare("building the tests", || cargo::dev(&["test", "--workspace", "--no-run", "--locked"])?.run())
 }
 
 /// Also starts Keystone, and returns its variables. Everything but Cargo runs beside the builds, which often leave a core idle.
@@ -169,7 +171,7 @@ fn lint_and_build(steps: &Steps) -> Result<(Cleanup<'static>, Variables)> {
     let (keystone, mut cleanup) = (Keystone::shared()?, Cleanup::default());
     let build = || {
         lint::rust(steps)?;
-        steps.run("building", || cargo::build(&[]))?;
+        steps.prepare("building", || cargo::build(&[]))?;
         build_tests(steps)
     };
     side_by_side(build, || {
@@ -183,7 +185,7 @@ fn lint_and_build(steps: &Steps) -> Result<(Cleanup<'static>, Variables)> {
 /// Kubernetes runs only during the tests that use it, because it is never idle, and its load makes others time out.
 fn tests_on_clusters(steps: &Steps, mut variables: Variables) -> Result<()> {
     let mut _kubernetes = Cleanup::default();
-    steps.run("a Kubernetes for the tests", || {
+    steps.prepare("a Kubernetes for the tests", || {
         let mut kubernetes = Kubernetes::shared()?;
         if let Err(error) = kubernetes.install(&["kubemark"]) {
             say!("{error:#}\nSKIPPED: that Kubernetes cannot be built here; 1.34 takes its place");
@@ -193,7 +195,7 @@ fn tests_on_clusters(steps: &Steps, mut variables: Variables) -> Result<()> {
         variables.extend(kubernetes.variables());
         Ok(())
     })?;
-    steps.run("an image for Swarm nodes", || node_image::swarm(false))?;
+    steps.prepare("an image for Swarm nodes", || node_image::swarm(false))?;
     variables.push(("JEROBOAM_TEST_SWARM", "1".to_owned()));
     steps.run("the drivers on Kubernetes and Swarm", || rust_tests(|target| target == ON_CLUSTERS, &variables, NO_CLOUD))
 }
