@@ -131,16 +131,26 @@ async fn list(api: &Api<'_>, path: &str) -> Result<Vec<Workload>, Error> {
     Err(Error::Refused(format!("{path} has more than {} objects, or overlong names", PAGE_SIZE * MAX_PAGES)))
 }
 
+/// Fails unless new pods in the namespace would get `ca`.
+async fn require_ca(api: &Api<'_>, namespace: &str, ca: &str) -> Result<(), Error> {
+    let path = format!("/api/v1/namespaces/{namespace}/configmaps/kube-root-ca.crt");
+    // Without this ConfigMap no pod starts, and it is created with the current CA.
+    let published = api.get(&path).await?;
+    let Some(old) = published.filter(|map| !map["data"]["ca.crt"].as_str().unwrap_or_default().contains(ca.trim())) else { return Ok(()) };
+    // After a webhook's outage, the controller's backoff can last as long again. Any change of the ConfigMap makes it retry at once.
+    let patch = Payload::Merge(json!({"metadata": {"annotations": {"jeroboam.retry": old["metadata"]["resourceVersion"]}}}));
+    let cause = api.send(Method::PATCH, &path, &patch).await.err().map(|error| format!(": {error}")).unwrap_or_default();
+    Err(Error::State(format!("the controller manager has not published the CA in {namespace}{cause}")))
+}
+
 /// Annotates the workloads that lack the annotation, and returns those that are not done, each with its remaining pods.
 async fn pass(api: &Api<'_>, manifest: &str, operation: &str, ca: Option<&str>) -> Result<Vec<(String, u64)>, Error> {
     let patch =
         Payload::Merge(json!({"spec": {"template": {"metadata": {"annotations": Annotations { operation: operation.to_owned() }}}}}));
     let mut remaining = Vec::new();
     for namespace in namespaces(manifest) {
-        // Without this ConfigMap no pod starts, and it is created with the current CA.
-        let published = api.get(&format!("/api/v1/namespaces/{namespace}/configmaps/kube-root-ca.crt")).await?;
-        if published.zip(ca).is_some_and(|(map, ca)| !map["data"]["ca.crt"].as_str().unwrap_or_default().contains(ca.trim())) {
-            return Err(Error::State(format!("the controller manager has not published the CA in {namespace}")));
+        if let Some(ca) = ca {
+            require_ca(api, namespace, ca).await?;
         }
         for kind in KINDS {
             let path = format!("/apis/apps/v1/namespaces/{namespace}/{kind}");

@@ -94,6 +94,8 @@ async fn a_restore_restarts_the_system_pods_once_they_would_get_the_current_ca()
     };
     set_workloads(&api, 0, "the CA of the snapshot");
     assert!(!is_done_after(0).await && restarted(&api).is_empty());
+    let retries = api.received().into_iter().filter(|request| request.method == "PATCH" && request.path.ends_with("/kube-root-ca.crt"));
+    assert_eq!(retries.count(), 1, "a change ends the backoff of the controller manager");
     set_workloads(&api, 0, &ca);
     assert!(!is_done_after(1).await);
     set_workloads(&api, 1, &ca);
