@@ -26,11 +26,18 @@ impl NodeChange<'_> {
     }
 
     /// The remedy for a broken cluster never depends on its snapshot.
-    pub(super) async fn try_back_up(&mut self) -> Result<(), Error> {
-        if self.are_ready(&[]).await?
-            && let Err(error) = self.back_up().await
-        {
+    pub(super) async fn try_back_up(&mut self) {
+        if let Err(error) = self.back_up().await {
             tracing::warn!(cluster = %self.desired.id, %error, "going on without a snapshot of the present state");
+        }
+    }
+
+    /// Does not wait for the attempts at a snapshot of an API that is down.
+    async fn try_back_up_if_ready(&mut self) -> Result<(), Error> {
+        if self.are_ready(&[]).await? {
+            self.try_back_up().await;
+        } else {
+            tracing::warn!(cluster = %self.desired.id, "going on without a snapshot of the present state, because the API is not ready");
         }
         Ok(())
     }
@@ -43,7 +50,7 @@ impl NodeChange<'_> {
         // A master that has not booted serves nothing, and the API may be down because it is the only one.
         let is_rescue = masters == 1 && batch.iter().any(|node| node.master && node.pinned) && !self.are_ready(batch).await?;
         if is_rescue && !leaving.is_empty() {
-            self.try_back_up().await?;
+            self.try_back_up_if_ready().await?;
         }
         if leaving.iter().any(|node| node.ready || !node.master) && !is_rescue {
             if masters > self.master_count() {
@@ -94,7 +101,7 @@ impl NodeChange<'_> {
     pub(super) async fn restore(&mut self) -> Result<(), Error> {
         let (provisioner, mark, desired) = (self.provisioner, self.mark, self.desired);
         let snapshot = self.job.snapshot.as_ref().ok_or_else(|| Error::Refused("the snapshot has been deleted".to_owned()))?;
-        self.try_back_up().await?;
+        self.try_back_up_if_ready().await?;
         self.until_done(|| provisioner.restore(mark, desired, snapshot)).await?;
         let (listed, report) = (self.list().await?, self.await_report().await?);
         let masters: Vec<ObservedNode> = listed.iter().filter(|node| node.master).cloned().collect();

@@ -115,7 +115,7 @@ impl<'a> NodeChange<'a> {
             if machine.master && !leaving.is_empty() {
                 self.await_masters(&listed, &job.batch).await?;
                 // A store that is down must not cost the cluster its redundancy.
-                self.try_back_up().await?;
+                self.try_back_up().await;
                 self.until_done(|| provisioner.add_successors(mark, desired, std::slice::from_ref(&machine.external_id))).await?;
                 self.drain(&leaving).await?;
                 // Another master may have failed meanwhile.
