@@ -25,7 +25,7 @@ pub struct Inspection {
     /// Whether the load balancer has been deleted.
     pub lacks_balancer: bool,
     /// The API's port, if the recorded floating IP was not on it before the repairs.
-    pub bare_api_port: Option<String>,
+    pub api_port_without_address: Option<String>,
     /// The largest set of masters on one host, if it has several.
     pub on_one_host: Vec<NodeId>,
 }
@@ -40,10 +40,11 @@ impl Inspection {
             Some(_) => Some((Role::BalancerAddress, Role::Balancer)),
             None => spec.masters().next().map(|node| (Role::Address(node.clone()), Role::Port(node.clone()))),
         };
-        let bare_api_port = api.and_then(|(address, target)| {
-            let port_of = |role| observation.resource(ledger.live(role)?).map(|resource| resource.port.clone());
-            let port = port_of(&target)?;
-            (port_of(&address).is_some_and(|other| other != port) || lacks(address.clone())).then_some(port)?
+        let api_port_without_address = api.and_then(|(address, target)| {
+            let find = |role| observation.resource(ledger.live(role)?);
+            let port = find(&target)?.port.as_ref()?;
+            let has_moved = find(&address).is_some_and(|address| address.port.as_ref() != Some(port));
+            (has_moved || lacks(address.clone())).then(|| port.clone())
         });
         let mut hosts: BTreeMap<&String, Vec<NodeId>> = BTreeMap::new();
         for node in spec.masters() {
@@ -55,7 +56,7 @@ impl Inspection {
             repairs: Vec::new(),
             is_transient: matches!(objection, Some(Objection::Transient(_))),
             balancer: objection.map(|(Objection::Final(reason) | Objection::Transient(reason))| reason),
-            bare_api_port,
+            api_port_without_address,
             is_partial: !observation.errors.is_empty(),
             lacks_balancer: lacks(Role::Balancer),
             on_one_host: hosts.into_values().filter(|masters| masters.len() > 1).max_by_key(Vec::len).unwrap_or_default(),

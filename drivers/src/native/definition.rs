@@ -159,11 +159,13 @@ pub(super) fn check_masters(desired: &DesiredCluster, state: &State) -> Result<(
 /// Checks a change, and returns the nodes that it replaces or removes, masters first.
 pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &State) -> Result<Vec<Reference>, Error> {
     check(before, after)?;
-    // Two masters cannot be upgraded, so their number must be able to change first.
     let is_same = |(old, new)| of(before, old) == of(after, new);
-    let leaves_workers = check_images(after, state).map(|()| false).or_else(|refusal| {
-        if state.masters().count() == 2 && before.groups.iter().zip(&after.groups).all(is_same) { Ok(true) } else { Err(refusal) }
-    })?;
+    let replaces_workers = match check_images(after, state) {
+        Ok(()) => true,
+        // The refusal asks for an upgrade. Two masters cannot be upgraded, so their number must be able to change first.
+        Err(_) if state.masters().count() == 2 && before.groups.iter().zip(&after.groups).all(is_same) => false,
+        Err(refusal) => return Err(refusal),
+    };
     let (old_labels, new_labels) = (&before.spec.labels, &after.spec.labels);
     let changes_addons =
         old_labels.keys().chain(new_labels.keys()).any(|name| addons::honours(name) && differs(old_labels, new_labels, name));
@@ -178,7 +180,7 @@ pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &
         let own = state.slots.values().filter(|slot| slot.machine.group == new.name);
         if new.name == DEFAULT_MASTER {
             nodes.splice(0..0, masters(own.collect(), slots::size(new), is_outdated)?);
-        } else if !leaves_workers {
+        } else if replaces_workers {
             // Every operation gives up the workers that have failed to boot.
             nodes.extend(own.filter(|slot| !slot.has_failed() && (is_outdated(slot) || has_other_image(after, new, slot))));
         }

@@ -73,22 +73,18 @@ impl Step<'_> {
         api: Option<&Api<'_>>,
         rounds: u32,
     ) -> bool {
-        let problems = summary(inspection.repairs.iter().filter_map(|result| Some(result.as_ref().err()?.to_string())), "; ");
-        let verb = if inspection.is_partial { "checked" } else { "repaired" };
-        self.state.note(
-            "warning.cloud",
-            (inspection.is_partial || !problems.is_empty()).then(|| format!("not all resources could be {verb}: {problems}")),
-        );
+        let unchecked = self.check_address(inspection).await.err().map(|error| format!("the API's floating IP: {error}"));
+        let is_partial = inspection.is_partial || unchecked.is_some();
+        let problems = inspection.repairs.iter().filter_map(|result| Some(result.as_ref().err()?.to_string()));
+        let problems = summary(problems.chain(unchecked), "; ");
+        let verb = if is_partial { "checked" } else { "repaired" };
+        self.state
+            .note("warning.cloud", (is_partial || !problems.is_empty()).then(|| format!("not all resources could be {verb}: {problems}")));
         // A poll may still get through on an open connection.
         let disabled = if api.is_some() { None } else { self.disabled_part().await };
         let balancer = disabled.or_else(|| inspection.balancer.clone());
         if !inspection.is_transient || (rounds >= PATIENT_ROUNDS && !inspection.is_partial) {
             self.state.note(BALANCER, balancer.clone());
-        }
-        if !inspection.is_partial
-            && let Ok(lost) = self.lost_address(inspection).await
-        {
-            self.state.note(ADDRESS, lost);
         }
         let crowded = summary(inspection.on_one_host.iter().map(NodeId::name), ", ");
         self.state.note("warning.placement", (!crowded.is_empty()).then(|| format!("{crowded} run on one host; replace all but one")));
@@ -98,7 +94,7 @@ impl Step<'_> {
             Some(api) if !is_booting => self.check_etcd(api).await.err(),
             _ => None,
         };
-        let is_unsure = failure.is_some() || updated.is_err() || inspection.is_partial || balancer.is_some();
+        let is_unsure = failure.is_some() || updated.is_err() || is_partial || balancer.is_some();
         let failure = failure.filter(|_| rounds >= PATIENT_ROUNDS);
         self.state.note("warning.etcd", failure.map(|error| format!("its members could not be checked: {:.300}", error.to_string())));
         let failure = updated.err().filter(|_| rounds >= PATIENT_ROUNDS);
@@ -107,15 +103,23 @@ impl Step<'_> {
     }
 
     /// An operator may have allocated the API's address again, which gives it an ID that the ledger lacks.
-    async fn lost_address(&self, inspection: &Inspection) -> Result<Option<String>, openstack::Error> {
+    async fn check_address(&mut self, inspection: &Inspection) -> Result<(), openstack::Error> {
         let address = self.state.endpoint().and_then(|endpoint| endpoint.floating.as_deref());
-        let Some((address, port)) = address.zip(inspection.bare_api_port.as_deref()) else { return Ok(None) };
+        let Some((address, port)) = address.zip(inspection.api_port_without_address.as_deref()) else {
+            // An earlier finding stays while the port cannot be read.
+            if !inspection.is_partial {
+                self.state.note(ADDRESS, None);
+            }
+            return Ok(());
+        };
         let listed = Collection::FLOATING_IPS.list(&self.session, &[("floating_ip_address", address)]).await?;
-        Ok(match listed.iter().find(|found| found["floating_ip_address"] == address) {
+        let lost = match listed.iter().find(|found| found["floating_ip_address"] == address) {
             Some(found) if found["port_id"] == port => None,
             Some(_) => Some(format!("the floating IP {address} does not lead to the API; associate it with the port {port}")),
             None => Some(format!("the floating IP {address} was deleted; have an operator allocate it again for the port {port}")),
-        })
+        };
+        self.state.note(ADDRESS, lost);
+        Ok(())
     }
 
     /// Names a part of the load balancer that a user has disabled.

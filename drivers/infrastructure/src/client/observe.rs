@@ -66,8 +66,7 @@ impl Client<'_> {
             match (kind, parse::text(&json["pools"][0]["id"])) {
                 (Kind::Router, _) => {
                     resource.parts = self.interfaces(&resource.id).await?;
-                    // The members may be on another of its subnets.
-                    resource.blocks_egress &= !matches!(&resource.parts, Parts::Subnets(subnets) if subnets.len() > 1);
+                    resource.blocks_egress = parse::router_blocks_egress(&json, &resource.parts);
                 }
                 (Kind::Balancer, Some(pool)) if resource.health == Health::Ready => resource.parts = self.members(pool).await?,
                 _ => {}

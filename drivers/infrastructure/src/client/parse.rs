@@ -53,18 +53,23 @@ pub(super) fn resource(kind: Kind, json: &Value, tag: &str) -> Option<Resource> 
         is_locked: json["locked"] == true,
         lacks_port_security: json["port_security_enabled"] == false,
         has_routes: list(&json["routes"]).next().is_some(),
-        blocks_egress: blocks_egress(json),
+        blocks_egress: group_blocks_egress(json),
         security_groups: list(&json["security_groups"]).count(),
         claim: Claim::Unchecked,
     })
 }
 
-fn blocks_egress(json: &Value) -> bool {
+fn group_blocks_egress(json: &Value) -> bool {
     let lets_out = |rule: &Value| {
         rule["direction"] == "egress" && rule["ethertype"] != "IPv6" && matches!(rule["protocol"].as_str(), None | Some("tcp" | "6" | "0"))
     };
     json["security_group_rules"].as_array().is_some_and(|rules| !rules.iter().any(lets_out))
-        || (json.get("external_gateway_info").is_some_and(Value::is_null) && list(&json["routes"]).next().is_none())
+}
+
+pub(super) fn router_blocks_egress(json: &Value, interfaces: &Parts) -> bool {
+    // The members may be on another of its subnets.
+    let joins_subnets = matches!(interfaces, Parts::Subnets(subnets) if subnets.len() > 1);
+    json.get("external_gateway_info").is_some_and(Value::is_null) && list(&json["routes"]).next().is_none() && !joins_subnets
 }
 
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
