@@ -45,6 +45,7 @@ mod resolve;
 mod restarts;
 mod restorable;
 mod resync;
+mod root_ca;
 mod rotation;
 pub mod scaling;
 mod script;

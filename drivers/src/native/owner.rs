@@ -26,6 +26,8 @@ struct Stored {
     rows: BTreeMap<String, Vec<u8>>,
     /// The revision of the row [`HEAD`].
     revision: u64,
+    /// Whether the last write has failed or was given up.
+    is_unconfirmed: bool,
     /// The tokens that this pass has issued, by the serial of their server. Only their digests are stored.
     tokens: BTreeMap<u64, Secret>,
 }
@@ -58,7 +60,7 @@ impl<'a> Owner<'a> {
             settings,
             cluster: desired.id,
             epoch,
-            stored: Mutex::new(Stored { state, rows, revision, tokens: BTreeMap::new() }),
+            stored: Mutex::new(Stored { state, rows, revision, is_unconfirmed: false, tokens: BTreeMap::new() }),
         })
     }
 
@@ -68,6 +70,11 @@ impl<'a> Owner<'a> {
 
     pub(super) fn state(&self) -> State {
         self.stored().state.clone()
+    }
+
+    /// Whether a write has failed, as it does once another member owns the cluster.
+    pub(super) fn may_be_replaced(&self) -> bool {
+        self.stored().is_unconfirmed
     }
 
     /// Returns the changes that lead to `rows`.
@@ -87,9 +94,10 @@ impl<'a> Owner<'a> {
         if rows == self.stored().rows {
             return Ok(state);
         }
+        self.stored().is_unconfirmed = true;
         let revision = self.store.write(self.cluster, self.epoch, self.changes(&rows), secret).await?;
         let mut stored = self.stored();
-        (stored.state, stored.rows, stored.revision) = (state.clone(), rows, revision);
+        (stored.state, stored.rows, stored.revision, stored.is_unconfirmed) = (state.clone(), rows, revision, false);
         Ok(state)
     }
 

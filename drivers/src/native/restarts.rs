@@ -11,7 +11,7 @@ use model::cluster_secrets::Purpose;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Native, api::Api, members, owner::Owner, progress::summary, state::State};
+use super::{Native, api::Api, members, owner::Owner, progress::summary, root_ca, state::State};
 use crate::{desired::DesiredCluster, error::Error, kubernetes::client::Payload, limit, mark::Mark, provision::Progress};
 
 const KINDS: [&str; 3] = ["daemonsets", "deployments", "statefulsets"];
@@ -131,26 +131,18 @@ async fn list(api: &Api<'_>, path: &str) -> Result<Vec<Workload>, Error> {
     Err(Error::Refused(format!("{path} has more than {} objects, or overlong names", PAGE_SIZE * MAX_PAGES)))
 }
 
-/// Fails unless new pods in the namespace would get `ca`.
-async fn require_ca(api: &Api<'_>, namespace: &str, ca: &str) -> Result<(), Error> {
-    let path = format!("/api/v1/namespaces/{namespace}/configmaps/kube-root-ca.crt");
-    // Without this ConfigMap no pod starts, and it is created with the current CA.
-    let published = api.get(&path).await?;
-    let Some(old) = published.filter(|map| !map["data"]["ca.crt"].as_str().unwrap_or_default().contains(ca.trim())) else { return Ok(()) };
-    // After a webhook's outage, the controller's backoff can last as long again. Any change of the ConfigMap makes it retry at once.
-    let patch = Payload::Merge(json!({"metadata": {"annotations": {"jeroboam.retry": old["metadata"]["resourceVersion"]}}}));
-    let cause = api.send(Method::PATCH, &path, &patch).await.err().map(|error| format!(": {error}")).unwrap_or_default();
-    Err(Error::State(format!("the controller manager has not published the CA in {namespace}{cause}")))
-}
-
-/// Annotates the workloads that lack the annotation, and returns those that are not done, each with its remaining pods.
+/// Annotates the workloads that lack the annotation, and returns those that are not done, each with its remaining pods. A namespace
+/// that lacks `ca` counts as one pod.
 async fn pass(api: &Api<'_>, manifest: &str, operation: &str, ca: Option<&str>) -> Result<Vec<(String, u64)>, Error> {
     let patch =
         Payload::Merge(json!({"spec": {"template": {"metadata": {"annotations": Annotations { operation: operation.to_owned() }}}}}));
     let mut remaining = Vec::new();
+    if let Some(ca) = ca {
+        remaining.extend(root_ca::retry_everywhere(api, ca).await.into_iter().map(|name| (name, 1)));
+    }
     for namespace in namespaces(manifest) {
         if let Some(ca) = ca {
-            require_ca(api, namespace, ca).await?;
+            root_ca::require(api, namespace, ca).await?;
         }
         for kind in KINDS {
             let path = format!("/apis/apps/v1/namespaces/{namespace}/{kind}");

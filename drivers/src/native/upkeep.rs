@@ -63,13 +63,15 @@ async fn update_objects(settings: &Settings, api: &Api<'_>, state: &State, epoch
 impl Native {
     /// Makes one round, and describes its repairs. If the cloud fails, the objects in the cluster are updated nevertheless.
     pub(super) async fn keep_up(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
-        let round = Box::pin(async { Box::pin(Step::load(self, epoch, cluster).await?.make_round()).await });
+        let mut step = None;
+        let round = Box::pin(async { Box::pin(step.insert(Box::new(Step::load(self, epoch, cluster).await?)).make_round()).await });
         let result = limit::with_timeout(limit::PROVISION, "respond to a check for drift", round).await;
         let without_cloud = async {
             let state = owner::read(cluster).await?;
             update_objects(&self.settings, &Api::new(&self.settings, cluster, &state).await?, &state, epoch).await
         };
         if result.is_err()
+            && !step.is_some_and(|step| step.owner.may_be_replaced())
             && let Err(error) = Box::pin(without_cloud).await
         {
             tracing::warn!(cluster = %cluster.id, %error, "failed to update api_url and the webhooks in the cluster");
@@ -79,7 +81,7 @@ impl Native {
 }
 
 impl Step<'_> {
-    async fn make_round(mut self) -> Result<Vec<String>, Error> {
+    async fn make_round(&mut self) -> Result<Vec<String>, Error> {
         if self.state.config.is_none() {
             return Ok(Vec::new());
         }

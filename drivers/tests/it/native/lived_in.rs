@@ -94,13 +94,28 @@ async fn a_restore_restarts_the_system_pods_once_they_would_get_the_current_ca()
     };
     set_workloads(&api, 0, "the CA of the snapshot");
     assert!(!is_done_after(0).await && restarted(&api).is_empty());
-    let retries = api.received().into_iter().filter(|request| request.method == "PATCH" && request.path.ends_with("/kube-root-ca.crt"));
-    assert_eq!(retries.count(), 1, "a change ends the backoff of the controller manager");
+    for namespace in ["kube-system", "calico-system", "default"] {
+        let map = api.with(|kubernetes| kubernetes.get(&format!("/api/v1/namespaces/{namespace}/configmaps/kube-root-ca.crt")));
+        assert!(map["metadata"]["annotations"]["jeroboam.retry"].is_string(), "a change ends the controller's backoff in {namespace}");
+    }
     set_workloads(&api, 0, &ca);
     assert!(!is_done_after(1).await);
     set_workloads(&api, 1, &ca);
     assert!(!is_done_after(170).await && !is_done_after(170).await, "progress extends the wait");
     assert!(is_done_after(10).await, "a stuck rollout does not block the restore");
+    assert_eq!(restarted(&api), WORKLOADS);
+}
+
+#[tokio::test]
+async fn a_tenants_namespace_with_an_earlier_ca_delays_a_restore_but_cannot_fail_it() {
+    let mut world = World::new(1, 0).await;
+    let (api, ca) = (create(&mut world).await, world.desired.authorities.trusted(Purpose::Cluster));
+    set_workloads(&api, 2, &ca);
+    api.with(|kubernetes| kubernetes.patch("/api/v1/namespaces/default/configmaps/kube-root-ca.crt", &json!({"data": {"ca.crt": "old"}})));
+    for (seconds, is_done) in [(0, false), (1, false), (170, false), (10, true)] {
+        world.store.log().now_ms += seconds * 1000;
+        assert_eq!(world.driver.finish_restore(&mark(&world, 1), &world.desired).await.unwrap() == Progress::Done(()), is_done);
+    }
     assert_eq!(restarted(&api), WORKLOADS);
 }
 
@@ -162,4 +177,34 @@ async fn the_objects_in_a_cluster_are_updated_while_the_cloud_is_down() {
     let published = api.with(|kubernetes| kubernetes.get(KUBELET_CONFIG));
     assert!(published["metadata"]["annotations"]["jeroboam.members"].as_str().unwrap().starts_with("https://new.test/v1/join "));
     assert!(api.received().iter().any(|request| request.path.ends_with("/validatingwebhookconfigurations")));
+}
+
+#[tokio::test]
+async fn an_owner_whose_write_has_failed_changes_nothing_in_the_cluster() {
+    let mut world = World::new(1, 0).await;
+    let api = create(&mut world).await;
+    let next = world.store.log().index + 1;
+    world.store.log().loses = Some(next);
+    world.driver.repair(2, &world.desired).await.unwrap_err();
+    assert!(api.received().is_empty());
+}
+
+#[tokio::test]
+async fn a_new_master_is_exempted_from_webhooks_unless_the_operator_has_turned_that_off() {
+    const WEBHOOK: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/policy";
+    for exempts in [true, false] {
+        let mut world = World::new(1, 0).await;
+        let api = create(&mut world).await;
+        reconfigure(&mut world, |settings| settings.exempts_new_nodes = exempts);
+        let rules = json!([{"apiGroups": ["*"], "resources": ["*"]}]);
+        let webhook = json!({"name": "policy", "failurePolicy": "Fail", "clientConfig": {"service": {}}, "rules": rules});
+        api.with(|kubernetes| kubernetes.set(WEBHOOK, json!({"webhooks": [webhook]})));
+        let contents = Contents { kube_version: "v1.34.1".to_owned(), nodes: b"{}".to_vec(), ..Contents::default() };
+        let snapshot = Snapshot { attempts: 1, contents: Some(contents), ..Snapshot::default() };
+        for _ in 0..20 {
+            world.store.log().now_ms += 3000;
+            world.driver.restore(&mark(&world, 1), &world.desired, &snapshot).await.unwrap();
+        }
+        assert_eq!(api.with(|kubernetes| kubernetes.get(WEBHOOK)).to_string().contains("jeroboam-new-nodes"), exempts);
+    }
 }
