@@ -25,6 +25,7 @@ pub(crate) const FULL: Expected = &[
     EVERYWHERE,
     // `make kubelet` and `make openstack` run these.
     &["its nodes are hollow", "this version has no policy/v1", "1.34 takes its place", "has no endpoint for Octavia"],
+    &["the advisory database cannot be reached"],
 ];
 /// The real add-ons are optional.
 pub(crate) const OPENSTACK: Expected = &[EVERYWHERE, &["TEST_CLOUD_ADDONS names no directory"]];

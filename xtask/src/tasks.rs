@@ -15,7 +15,9 @@ use crate::{
         openstack::{self, OpenStack},
     },
     steps::Steps,
-    suites::{boot, chaos, conformance, docs, helm, installation, integrations, lint, measure, recordings, test, virtual_machine},
+    suites::{
+        boot, chaos, conformance, dependencies, docs, helm, installation, integrations, lint, measure, recordings, test, virtual_machine,
+    },
     wait::Cleanup,
 };
 
@@ -74,6 +76,8 @@ const TASKS: &[Task] = &[
         needs: &[Compilers, Docker], run: |_| integrations::demo() },
     Task { usage: "lint", duration: "1 min", summary: "formatters and linters, with warnings as errors",
         needs: &[Compilers], run: |_| lint::all(&Steps::new(&[])) },
+    Task { usage: "deny", duration: "1 min", summary: "the dependencies' licenses, duplicates, sources and security advisories",
+        needs: &[Packages(&["git"])], run: |_| dependencies::check() },
     Task { usage: "check", duration: "3 min", summary: "before every commit: lints, and the quick tests that need no external service",
         needs: &[Compilers, TOOLS], run: |_| test::check() },
     Task { usage: "test", duration: "15 min", summary: "as in CI: also Docker, Keystone, the manual, and samples of simulation and chaos",

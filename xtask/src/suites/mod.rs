@@ -3,6 +3,7 @@
 pub(crate) mod boot;
 pub(crate) mod chaos;
 pub(crate) mod conformance;
+pub(crate) mod dependencies;
 pub(crate) mod docs;
 pub(crate) mod helm;
 pub(crate) mod installation;

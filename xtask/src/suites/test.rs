@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::{conformance, docs, installation, integrations, lint, recordings, virtual_machine};
+use super::{conformance, dependencies, docs, installation, integrations, lint, recordings, virtual_machine};
 use crate::{
     cargo::{self, program},
     checkpoint::Checkpoint,
@@ -71,6 +71,7 @@ pub(crate) fn full(selection: &[&str]) -> Result<()> {
 fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
     // First, because it is the quickest of the steps that `make test` lacks, and any comment can break it.
     steps.run("the developers' manual", docs::rustdoc)?;
+    steps.run("licenses, duplicates and advisories", dependencies::check)?;
     steps.run("planted bugs", || planted(&[]))?;
     steps.prepare("a member with fault points", cargo::build_faulty)?;
     steps.prepare("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
