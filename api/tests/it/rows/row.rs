@@ -6,7 +6,7 @@ pub(super) type Route = (&'static str, &'static str);
 /// A row.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Row {
-    /// `R-…` of the checklist, `J-…` of ours.
+    /// `R-…` for Magnum's behavior, `J-…` for an extension.
     pub(super) id: &'static str,
     /// The request to play; `None` for a row that states a rule.
     pub(super) call: Option<Call>,
