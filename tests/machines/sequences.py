@@ -105,7 +105,10 @@ def restore_with_dead_webhook() -> None:
 
 
 def new_api_certificate() -> None:
-    """The members get another certificate without notice. The nodes must reach them to follow a rotation."""
+    """The members get another certificate without notice. The nodes must reach them to follow a rotation.
+
+    Nodes that 0.2.0 has booted need an overlap of both certificates, so with JEROBOAM_RELEASED this step must follow an upgrade.
+    """
     before = nodes(single)
     members.serve(members.new_certificate())
     members.restart()
