@@ -74,8 +74,10 @@ async function useTerminal(page) {
   await run('clear; echo "$TEXT" | tr -d " "', '<img');
   assert.doesNotMatch(await screen.locator('span').last().innerText(), /42é/);
   await run('stty size', (page.viewportSize()?.width ?? 0) < 500 ? /24 [34]\d\b/ : /24 1\d\d\b/);
-  await run('echo sleeping $((1 + 1)); sleep 600', 'sleeping 2');
+  // One process prints and waits, because a signal between two commands can miss the second.
+  await run(`awk 'BEGIN { print "waiting", 1 + 1; getline }'`, 'waiting 2');
   await page.keyboard.press('Control+c');
+  await screen.filter({ hasText: /\^C\s*~ #/ }).waitFor();
   await run('vi /tmp/file', '- /tmp/file');
   await page.keyboard.type('ifrom vi');
   await screen.filter({ hasText: 'from vi' }).waitFor();
