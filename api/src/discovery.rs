@@ -11,7 +11,7 @@ use crate::{
         call::Call,
         link::{self, Link, Links},
         reply::Reply,
-        router::COLLECTIONS,
+        route::COLLECTIONS,
         version::{MAX_TEXT, MIN_TEXT},
     },
 };

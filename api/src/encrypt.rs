@@ -4,8 +4,6 @@
 //! A member with no key, or with other keys than its peers, returns 503 for requests that need a secret and serves all others. The state
 //! only holds ciphertext.
 
-use std::time::Duration;
-
 use certificates::CertificateAuthority;
 use model::{
     View,
@@ -16,13 +14,10 @@ use model::{
     },
     id::ClusterId,
 };
-use openstack::KeyStore;
+use openstack_client::KeyStore;
 use secrets::{DataKey, Keyring, Secret, spec};
 
-use crate::{error::Error, rest::call::Call};
-
-/// Lifetime of a CA: five years, ignoring leap days.
-pub(crate) const VALID: Duration = Duration::from_secs(5 * 365 * 24 * 3600);
+use crate::{error::Error, rest::call::Call, settings::CA_LIFETIME};
 
 /// Returns the keyring, or 503 if this member has none.
 fn keyring<'c>(call: &'c Call<'_>) -> Result<&'c Keyring, Error> {
@@ -109,7 +104,7 @@ pub(crate) fn authorities(call: &Call<'_>, view: &(impl View + ?Sized), cluster:
     let now_ms = call.app.handle.platform().wall.now_ms();
     let make = |purpose: Purpose| -> Result<cluster_secrets::CertificateAuthority, Error> {
         let name = format!("{} authority {cluster}", purpose.word());
-        let made = CertificateAuthority::with_validity(&name, now_ms, VALID).map_err(Error::internal)?;
+        let made = CertificateAuthority::with_validity(&name, now_ms, CA_LIFETIME).map_err(Error::internal)?;
         let secret = Secret::from(made.key().pem().to_owned());
         Ok(cluster_secrets::CertificateAuthority {
             purpose: purpose.into(),
@@ -149,7 +144,8 @@ pub(crate) async fn authority(call: &Call<'_>, cluster_secrets: &ClusterSecrets,
     let text = key.text().unwrap_or_default();
     let stored = KeyStore::resolve(call.app.settings.key_store.as_deref(), text).await;
     let stored = stored.map_err(|error| Error::busy(format!("failed to load the cluster's CA key: {error}")))?;
-    CertificateAuthority::from_pem(&found.certificate, stored.as_ref().map_or(text, openstack::Secret::expose)).map_err(Error::internal)
+    CertificateAuthority::from_pem(&found.certificate, stored.as_ref().map_or(text, openstack_client::Secret::expose))
+        .map_err(Error::internal)
 }
 
 /// The error for a cluster that was created by a member without an encryption key.

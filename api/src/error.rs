@@ -62,6 +62,11 @@ enum Kind {
 }
 
 impl Error {
+    /// The 401 that tells nothing about the token.
+    pub(crate) fn unknown_caller() -> Self {
+        Self::unauthenticated("The request you have made requires authentication.")
+    }
+
     fn of(kind: Kind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into(), replayed: false, closes: false, cause: None }
     }

@@ -1,6 +1,6 @@
 //! The REST API: Magnum's current API and its classic API of 2014 over one model, plus the operator API.
 //!
-//! `rest` holds the HTTP plumbing: `rest::router` matches a request, and `rest::request` authenticates it, negotiates the microversion and
+//! `rest` holds the HTTP plumbing. `router` matches a request, and `rest::request` authenticates it, negotiates the microversion and
 //! reads the body. The handlers are in `resource` and `admin`. The classic API's terms appear only in files named `classic.rs`, in the
 //! route table and in `rest::version`.
 //!
@@ -14,7 +14,7 @@
 //!
 //! # Requirements on the server
 //! This crate limits request rates, the size and duration of bodies, and the memory of requests. The process that embeds it must:
-//! * Serve [`router`] over HTTP/1.1 and limit the duration and size of request heads (hyper: `header_read_timeout`, `max_headers`,
+//! * Serve [`router()`] over HTTP/1.1 and limit the duration and size of request heads (hyper: `header_read_timeout`, `max_headers`,
 //!   `max_buf_size`), the number and memory of connections, and clients that do not read their responses.
 //! * Insert a [`Peer`] into each request's extensions.
 //! * Close a connection after a request with ambiguous framing or a chunked body.
@@ -25,6 +25,7 @@ mod app;
 pub mod audit;
 mod auth;
 mod console;
+mod control;
 mod discovery;
 mod encrypt;
 mod error;
@@ -35,19 +36,18 @@ mod metrics;
 mod openapi;
 mod resource;
 mod rest;
+mod router;
 mod settings;
 mod watch;
 
-pub use admin::{
-    control::{Control, Operator},
-    map, orphans, ownership, plan,
-};
+pub use admin::{map, orphans, ownership, plan};
 pub use app::App;
 pub use auth::{Caller, Error as TokenError, Identity, Keystone, KeystoneSettings, Policy, Tokens, policy};
+pub use control::{Control, Operator};
 pub use lookup::{Lookups, Service as LookupService, Settings as LookupSettings};
 pub use metrics::exposition;
 pub use resource::cluster::NODES_MAX;
 pub use resource::operation::held;
 pub use rest::guard::{Activity, Framing, Peer, Rate, cors::is_origin, grouped};
-pub use rest::router::{router, routes};
+pub use router::{router, routes};
 pub use settings::{DefaultQuotas, Drivers, Limits, Settings};

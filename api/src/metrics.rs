@@ -39,6 +39,8 @@ struct Limited {
 type Source = Box<dyn Fn() -> String + Send + Sync>;
 
 /// The registry and the API's own metrics.
+#[derive(derive_more::Debug)]
+#[debug("Metrics(..)")]
 pub(crate) struct Metrics {
     registry: Registry,
     sources: Mutex<Vec<Source>>,
@@ -46,12 +48,6 @@ pub(crate) struct Metrics {
     watches: Gauge,
     limited: Family<Limited, Counter>,
     pub(crate) scrapes: SharedScrapes,
-}
-
-impl std::fmt::Debug for Metrics {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Metrics").finish_non_exhaustive()
-    }
 }
 
 impl Default for Metrics {

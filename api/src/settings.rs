@@ -3,11 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use model::{driver::Capabilities, quota::Resource};
-use openstack::KeyStore;
+use openstack_client::KeyStore;
 use secrets::Keyring;
 use traces::Tracer;
 
-use crate::{admin::control::Control, lookup::Lookups, rest::guard::Rate};
+use crate::{control::Control, lookup::Lookups, rest::guard::Rate};
+
+/// Lifetime of a CA: five years, ignoring leap days.
+pub(crate) const CA_LIFETIME: Duration = Duration::from_secs(5 * 365 * 24 * 3600);
 
 /// Default limits by resource. A resource without an entry is unlimited. Clusters have [`Settings::default_quota`] instead.
 pub type DefaultQuotas = BTreeMap<Resource, u32>;
@@ -127,7 +130,7 @@ impl Default for Settings {
             drivers: Drivers::default(),
             tenant_machines: false,
             own_ports: Vec::new(),
-            certificate_lifetime: crate::encrypt::VALID,
+            certificate_lifetime: CA_LIFETIME,
             credential_lifetime: Duration::from_secs(3600),
             snapshots: false,
             network_drivers: BTreeMap::new(),

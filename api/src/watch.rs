@@ -15,7 +15,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::{HeaderName, header};
 use model::event::{Event, query};
-use openstack::Secret;
+use openstack_client::Secret;
 use raft::{Changed, Changes, Consistency};
 use tokio::time::{Instant, timeout_at};
 

@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use drivers::{CertificateAuthorities, DesiredCluster, Engine, Error, Provisioned, access::uses_tls};
+use drivers_core::{CertificateAuthorities, DesiredCluster, Engine, Error, Provisioned, access::uses_tls};
 use model::{View, cluster_secrets, id::ClusterId, operation::Kind, tables::Fault};
 
 use crate::{

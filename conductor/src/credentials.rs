@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use drivers::{Access, CertificateAuthorities, Error};
+use drivers_core::{Access, CertificateAuthorities, Error};
 use model::id::ClusterId;
 use tokio::time::Instant;
 

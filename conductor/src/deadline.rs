@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drivers::limit;
+use drivers_core::limit;
 use model::operation::Operation;
 
 /// Whether another attempt after `pause` could end too late.

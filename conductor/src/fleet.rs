@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use drivers::registry::CATALOG;
+use drivers_core::Registry;
 use model::{
     Command, Fault, View,
     catalog::{
@@ -53,7 +53,7 @@ async fn candidates(shared: &Shared, entry: &CatalogEntry, fleet: &Fleet) -> Res
         tokio::task::yield_now().await;
         let view = shared.view().await?;
         if let Some(cluster) = cluster::query::by_id(&*view, id)?
-            && is_due(&*view, entry, &cluster, platform.wall.now_ms())?
+            && is_due(&shared.registry, &*view, entry, &cluster, platform.wall.now_ms())?
         {
             due.entry(cluster.project_id).or_default().push(id);
         }
@@ -71,11 +71,11 @@ fn in_turns<T: Copy>(mut projects: Vec<Vec<T>>, fleet: &Fleet) -> Vec<T> {
 }
 
 /// Adds the driver's checks, which apply does not know.
-fn is_due(view: &dyn View, entry: &CatalogEntry, cluster: &Cluster, wall_ms: u64) -> Result<bool, Fault> {
+fn is_due(registry: &Registry, view: &dyn View, entry: &CatalogEntry, cluster: &Cluster, wall_ms: u64) -> Result<bool, Fault> {
     if !matches!(fleet::eligibility(view, entry, cluster, wall_ms)?, Eligibility::Due(_)) {
         return Ok(false);
     }
-    let Some(driver) = CATALOG.iter().find(|driver| driver.name() == cluster.driver) else { return Ok(true) };
+    let Some(driver) = registry.capabilities(&cluster.driver) else { return Ok(true) };
     let spec = |id| Ok::<_, Fault>(template::query::by_id(view, id)?.unwrap_or_default().spec);
     let (from, to) = (spec(cluster.template_id)?, spec(entry.successor.unwrap_or_default())?);
     let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?).masters;

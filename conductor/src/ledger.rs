@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, sync::Arc, time::Duration};
 
-use drivers::{Error, Registry, Trust, ledger::LedgerStore, tunnel::Tunnel};
+use drivers_core::{Error, Registry, Trust, ledger::LedgerStore, tunnel::Tunnel};
 use model::{
     Command,
     cluster_secrets::{self, ClusterSecrets, Encrypted, PROVISIONER},
@@ -10,6 +10,7 @@ use model::{
     id::ClusterId,
     ledger::{self, LedgerRow},
     outcome::Class,
+    ownership,
 };
 use raft::{Consistency, Handle, Write, handle::SharedView};
 use secrets::{Keyring, Secret};
@@ -68,6 +69,11 @@ impl LedgerStore for RaftLedger {
 
     async fn row(&self, cluster: ClusterId, name: &str) -> Result<Option<LedgerRow>, Error> {
         ledger::row(&*self.view().await?, cluster, name).map_err(failed)
+    }
+
+    async fn is_current(&self, cluster: ClusterId, epoch: u64) -> bool {
+        let reading = self.handle.read(Consistency::Linearizable, Instant::now() + self.timeout).await;
+        reading.is_ok_and(|reading| matches!(ownership::query::is_current(&*reading.view, cluster, epoch), Ok(true)))
     }
 
     fn may_span_restore(&self, earlier: u64, later: u64) -> bool {

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use drivers::{Error, Provisioner, TaggedResource};
+use drivers_core::{Error, Provisioner, TaggedResource};
 use model::{
     cluster::Cluster,
     id::ClusterId,
@@ -82,7 +82,7 @@ pub(crate) async fn find(shared: &Shared) -> Result<OrphanReport, TaskError> {
 }
 
 async fn list_tagged(provisioner: &Arc<dyn Provisioner>) -> Result<Vec<TaggedResource>, Error> {
-    let bound = drivers::limit::LOOK + Duration::from_secs(1);
+    let bound = drivers_core::limit::LOOK + Duration::from_secs(1);
     timeout(bound, provisioner.tagged())
         .await
         .map_err(|_| Error::Timeout(format!("listing tagged resources timed out after {} s", bound.as_secs())))?

@@ -6,7 +6,7 @@
 //!
 //! A cluster without a record (created by version 0.1.0), or whose engine has changed its ID, is recorded on the engine where it is found.
 
-use drivers::{Error, engine_id};
+use drivers_core::{Error, engine_id};
 use model::{
     cluster::{self, Cluster, Observed},
     command::{Command, Observation, Observe},

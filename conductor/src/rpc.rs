@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use drivers::{Engine, LogOptions, WorkloadName};
+use drivers_core::{Engine, LogOptions, WorkloadName};
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use model::{
     Command, MemberId,
@@ -237,7 +237,7 @@ impl PeerService {
         let (worker, cluster_view) = (self.owned(&view, id)?, self.cluster_view(&view, id)?);
         drop(view);
         let call = self.shared.caller(id, worker.epoch, "show").makes(obstacles::find(&self.shared, &cluster_view.desired));
-        let found = timeout(drivers::limit::LOOK, call).await.map_err(|_| timed_out())?.map_err(|error| to_refusal(&error))?;
+        let found = timeout(drivers_core::limit::LOOK, call).await.map_err(|_| timed_out())?.map_err(|error| to_refusal(&error))?;
         Ok(Obstacles { obstacles: found })
     }
 
@@ -245,7 +245,10 @@ impl PeerService {
         let view = self.view().await?;
         let (worker, desired) = (self.owned(&view, id)?, self.cluster_view(&view, id)?.desired);
         drop(view);
-        let survey = async { self.shared.registry.provisioner(&desired)?.survey(worker.epoch, &desired).await };
+        let survey = async {
+            let provisioner = self.shared.registry.provisioner(&desired)?;
+            provisioner.upkeep().ok_or_else(|| desired.unsupported("resync a cluster"))?.survey(worker.epoch, &desired).await
+        };
         self.shared.caller(id, worker.epoch, "show").makes(survey).await.map_err(|error| to_refusal(&error))
     }
 
@@ -255,9 +258,10 @@ impl PeerService {
         let mut desired = self.shared.endpoint_view(&*view, id).map_err(broken)?.ok_or_else(not_the_owner)?.desired;
         desired.groups = nodegroup::query::of_cluster(&*view, id).map_err(broken)?;
         drop(view);
-        let join = async { self.shared.registry.provisioner(&desired)?.join(worker.epoch, &desired, request).await };
+        let join =
+            async { self.shared.registry.provisioner(&desired)?.require_nodes(&desired)?.join(worker.epoch, &desired, request).await };
         let response =
-            timeout(drivers::limit::LOOK, self.shared.caller(id, worker.epoch, "join").makes(join)).await.map_err(|_| timed_out())?;
+            timeout(drivers_core::limit::LOOK, self.shared.caller(id, worker.epoch, "join").makes(join)).await.map_err(|_| timed_out())?;
         response
             .inspect_err(|error| tracing::warn!(cluster = %id, %error, "failed to respond to a booting node"))
             .map_err(|error| to_refusal(&error))
@@ -274,7 +278,7 @@ impl PeerService {
             since: request.since,
             replica: request.replica,
             // Followed output is never held, and its reader's pace bounds it.
-            bytes_max: if request.follow { u64::MAX } else { drivers::limit::LOG_BYTES },
+            bytes_max: if request.follow { u64::MAX } else { drivers_core::limit::LOG_BYTES },
         };
         let caller = self.shared.caller(container.cluster, worker.epoch, "logs");
         let logs = caller.makes(engine.logs(container.id, &options)).await.map(outputs);
@@ -291,7 +295,7 @@ impl PeerService {
         let opened =
             self.shared.caller(container.cluster, worker.epoch, "session").makes(engine.session(container.cluster, &request)).await;
         // The command may have started, so no failure invites another attempt.
-        let failed = |error: drivers::Error| futures::stream::iter([Ok(failure(&error))]).boxed();
+        let failed = |error: drivers_core::Error| futures::stream::iter([Ok(failure(&error))]).boxed();
         chunks(Ok(opened.map_or_else(failed, |session| self.sessions.add(request.key, session))))
     }
 
@@ -334,16 +338,18 @@ fn encode(message: impl Message) -> Bytes {
     message.encode_to_vec().into()
 }
 
-fn outputs(bytes: BoxStream<'static, Result<Bytes, drivers::Error>>) -> BoxStream<'static, Result<Output, drivers::Error>> {
+fn outputs(bytes: BoxStream<'static, Result<Bytes, drivers_core::Error>>) -> BoxStream<'static, Result<Output, drivers_core::Error>> {
     bytes.map_ok(|data| Output { data, ..Output::default() }).boxed()
 }
 
-fn failure(error: &drivers::Error) -> Output {
+fn failure(error: &drivers_core::Error) -> Output {
     Output { ended: Some(Ended { exit_code: None, reason: Some(error.to_string()), failure: error.failure().into() }), ..Output::default() }
 }
 
 /// Encodes an output stream. A permanent error in opening it is sent as the stream's only item.
-fn chunks(opened: Result<BoxStream<'static, Result<Output, drivers::Error>>, drivers::Error>) -> Result<ByteStream<Refused>, Refused> {
+fn chunks(
+    opened: Result<BoxStream<'static, Result<Output, drivers_core::Error>>, drivers_core::Error>,
+) -> Result<ByteStream<Refused>, Refused> {
     let stream = match opened {
         Ok(stream) => stream,
         Err(error) if error.is_final() => futures::stream::iter([Err(error)]).boxed(),
@@ -353,7 +359,7 @@ fn chunks(opened: Result<BoxStream<'static, Result<Output, drivers::Error>>, dri
 }
 
 /// Encodes one chunk of output. A permanent engine error becomes a final chunk that carries the kind of failure.
-fn chunk(chunk: Result<Output, drivers::Error>) -> Result<Bytes, Refused> {
+fn chunk(chunk: Result<Output, drivers_core::Error>) -> Result<Bytes, Refused> {
     match chunk {
         Ok(output) => Ok(encode(output)),
         Err(error) if error.is_final() => Ok(encode(failure(&error))),
@@ -369,6 +375,6 @@ fn timed_out() -> Refused {
     Refused::transient("timed out waiting for the cluster's engine")
 }
 
-fn to_refusal(error: &drivers::Error) -> Refused {
+fn to_refusal(error: &drivers_core::Error) -> Refused {
     Refused { reason: error.to_string(), retryable: !error.is_final() }
 }

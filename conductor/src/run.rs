@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use drivers::{Registry, ledger::LedgerHandle};
+use drivers_core::{Registry, ledger::LedgerHandle};
 use model::id::ClusterId;
 use raft::{CallHandler, Handle, platform::RandomSource};
 use tokio::{

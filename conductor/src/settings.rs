@@ -2,8 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::KeyStore;
-use drivers::limit;
+use drivers_core::{KeyStore, limit};
 use model::{operation::Kind, version::Coverage};
 use secrets::Keyring;
 use traces::Tracer;

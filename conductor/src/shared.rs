@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::{Caller, ledger::LedgerHandle};
+use drivers_core::{Caller, ledger::LedgerHandle};
 use model::{
     MemberId, Refusal,
     command::{Actor, Command},
@@ -23,7 +23,7 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) handle: Handle,
-    pub(crate) registry: drivers::Registry,
+    pub(crate) registry: drivers_core::Registry,
     pub(crate) settings: Settings,
     pub(crate) rng: Arc<dyn RandomSource>,
     pub(crate) lease: Lease,

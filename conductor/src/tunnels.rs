@@ -8,13 +8,13 @@
 
 use std::{
     collections::BTreeMap,
-    fmt, io,
+    io,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use bytes::Bytes;
-use drivers::tunnel::{Dialer, Stream};
+use drivers_core::tunnel::{Dialer, Stream};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, sink, stream};
 use model::{
     MemberId,
@@ -46,17 +46,13 @@ const SEARCH_PAUSE: Duration = Duration::from_millis(200);
 type Writers = Mutex<BTreeMap<(MemberId, u64), Arc<tokio::sync::Mutex<WriteHalf<BoxedIo>>>>>;
 
 /// A member's tunnels.
+#[derive(derive_more::Debug)]
+#[debug("Tunnels(..)")]
 pub struct Tunnels {
     handle: Handle,
     idle: Mutex<BTreeMap<ClusterId, Vec<BoxedIo>>>,
     /// The connections that are relayed, by owner and the owner's number.
     writers: Arc<Writers>,
-}
-
-impl fmt::Debug for Tunnels {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tunnels").finish_non_exhaustive()
-    }
 }
 
 /// Closes a relayed connection when its owner drops the stream.

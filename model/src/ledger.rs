@@ -55,7 +55,7 @@ fn key(cluster: ClusterId, name: &str) -> Vec<u8> {
 
 /// Returns the SHA-256 that stands for a node's secret, in hexadecimal.
 pub fn digest(secret: &str) -> String {
-    format!("{:x}", Sha256::digest(secret))
+    data_encoding::HEXLOWER.encode(&Sha256::digest(secret))
 }
 
 /// Returns the row with this name.

@@ -52,6 +52,7 @@ pub mod version;
 pub mod weight;
 pub mod workload;
 
+#[cfg(feature = "faults")]
 #[doc(hidden)]
 pub use fail;
 

@@ -1,28 +1,16 @@
 //! The address ranges of a cluster, and the combinations that cannot work. An error is a message for the client.
 
-use std::{fmt, net::Ipv4Addr};
+pub use ipnet::Ipv4Net as Cidr;
 
-/// An IPv4 network: an address and a prefix length.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Cidr(pub Ipv4Addr, pub u32);
-
-impl Cidr {
-    /// Parses a network such as `10.0.0.0/24`.
-    pub fn parse(text: &str) -> Option<Self> {
-        let (address, prefix) = text.split_once('/')?;
-        Some(Self(address.parse().ok()?, prefix.parse().ok().filter(|prefix| *prefix <= 32)?))
-    }
-
-    /// Whether the networks have an address in common.
-    pub fn overlaps(self, other: Self) -> bool {
-        (self.0.to_bits() ^ other.0.to_bits()).leading_zeros() >= self.1.min(other.1)
-    }
+/// Parses a network such as `10.0.0.0/24`. Unlike ipnet's parser, it refuses `010.0.0.0/24`, which other programs read as octal.
+pub fn parse(text: &str) -> Option<Cidr> {
+    let (address, prefix) = text.split_once('/')?;
+    Cidr::new(address.parse().ok()?, prefix.parse().ok()?).ok()
 }
 
-impl fmt::Display for Cidr {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.0, self.1)
-    }
+/// Whether the networks have an address in common.
+pub fn overlap(one: Cidr, other: Cidr) -> bool {
+    one.contains(&other) || other.contains(&one)
 }
 
 /// The ranges that a Kubernetes cluster routes itself, each with the label that sets it.
@@ -39,7 +27,7 @@ pub struct ClusterRanges {
 impl ClusterRanges {
     /// Checks the subnet of the nodes. They could not reach an address of it that is also in one of the ranges.
     pub fn check_subnet(&self, subnet: Cidr) -> Result<(), String> {
-        match [self.pods, self.services].into_iter().find(|(_, range)| range.overlaps(subnet)) {
+        match [self.pods, self.services].into_iter().find(|(_, range)| overlap(*range, subnet)) {
             Some((label, range)) => {
                 Err(format!("the nodes' subnet {subnet} overlaps {range}; choose another subnet, or set the label {label}"))
             }
@@ -51,7 +39,7 @@ impl ClusterRanges {
     pub fn check_capacity(&self, nodes: u32) -> Result<(), String> {
         let (label, range) = self.pods;
         let Some(prefix) = self.node_prefix else { return Ok(()) };
-        let max = prefix.checked_sub(range.1).map_or(0, |bits| 2_u32.saturating_pow(bits));
+        let max = prefix.checked_sub(range.prefix_len().into()).map_or(0, |bits| 2_u32.saturating_pow(bits));
         if nodes > max {
             return Err(format!(
                 "the pod range {range} ({label}) has a /{prefix} for {max} of the {nodes} nodes, masters included; create the cluster with a \

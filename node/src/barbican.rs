@@ -6,7 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use openstack::{KeyStore, Session, barbican};
+use openstack_client::{KeyStore, Session, barbican};
 use raft::Handle;
 use secrets::{Keyring, Secret};
 use tokio::time::{Instant, sleep};
@@ -57,25 +57,25 @@ impl KeyError {
     }
 }
 
-impl From<openstack::Error> for KeyError {
-    fn from(error: openstack::Error) -> Self {
+impl From<openstack_client::Error> for KeyError {
+    fn from(error: openstack_client::Error) -> Self {
         let fix = match &error {
-            openstack::Error::Credentials(_) => {
+            openstack_client::Error::Credentials(_) => {
                 "correct the user, its password and its project (or the application credential) in [keystone]"
             }
-            openstack::Error::NoEndpoint { .. } => {
+            openstack_client::Error::NoEndpoint { .. } => {
                 "add Barbican to the catalog (openstack endpoint create), or correct keystone.region_name or keystone.interface"
             }
-            openstack::Error::Refused { status: 403, .. } => {
+            openstack_client::Error::Refused { status: 403, .. } => {
                 "give the [keystone] user the member role in its project (or creator, under Barbican's legacy policy)"
             }
-            openstack::Error::Refused { status: 406, .. } => {
+            openstack_client::Error::Refused { status: 406, .. } => {
                 "the stored secret is not text: delete it, and upload the key file with `jeroboam secrets store FILE`"
             }
             _ => "check that Keystone and Barbican are up and reachable from this host",
         };
         // Retrying a wrong password would lock the account.
-        let transient = error.is_transient() && !matches!(error, openstack::Error::Credentials(_));
+        let transient = error.is_transient() && !matches!(error, openstack_client::Error::Credentials(_));
         Self { problem: error.to_string(), fix, transient }
     }
 }
@@ -129,7 +129,7 @@ impl BarbicanKeys {
         let ids = self.ids().await?;
         let existing = self.text(&ids).await?;
         if !existing.text().unwrap_or_default().contains(text) {
-            barbican::store(&self.session, &self.name, barbican::Kind::Opaque, &openstack::Secret::new(text)).await?;
+            barbican::store(&self.session, &self.name, barbican::Kind::Opaque, &openstack_client::Secret::new(text)).await?;
         }
         Ok(keyring)
     }
@@ -156,7 +156,7 @@ impl BarbicanKeys {
         for id in ids {
             payloads.extend(barbican::payload(&self.session, id).await?);
         }
-        let texts: Vec<&str> = payloads.iter().map(openstack::Secret::expose).collect();
+        let texts: Vec<&str> = payloads.iter().map(openstack_client::Secret::expose).collect();
         Ok(Secret::from(texts.join("\n")))
     }
 }

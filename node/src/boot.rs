@@ -240,7 +240,7 @@ fn api_settings(config: &Config) -> api::Settings {
         console: config.api.console,
         reach: config.api.reach.clone(),
         trusts: config.drivers.trusts.is_some(),
-        catalog: drivers::registry::CATALOG,
+        catalog: drivers::CATALOG,
         auth_uri: config.keystone.as_ref().map_or(defaults.auth_uri, |keystone| keystone.advertised.clone()),
         ..defaults
     }

@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use api::Lookups;
-use drivers::Registry;
+use drivers_core::Registry;
 use model::MemberId;
-use openstack::KeyStore;
+use openstack_client::KeyStore;
 use raft::platform::Platform;
 use traces::Tracer;
 use uuid::Uuid;
@@ -38,7 +38,7 @@ impl Components {
     /// Fails if a setting or a file cannot be used.
     pub(crate) fn load(config: &Config, platform: &Platform) -> Result<Self, Error> {
         let lookups = identity::lookups(config)?;
-        let registry = Registry::standard(&config.drivers).map_err(|error| config::Error(error.to_string()))?;
+        let registry = drivers::registry(&config.drivers).map_err(|error| config::Error(error.to_string()))?;
         let key_store = barbican::key_store(config)?;
         let tls = config.api.tls.as_ref().map(|tls| Tls::load(&tls.certificate, &tls.key)).transpose()?;
         let autoscaler_tls = config.autoscaler.as_ref().map(autoscaler::load_tls).transpose()?;

@@ -39,7 +39,10 @@ pub enum Error {
     Refused(String),
     /// A request through the cloud named by `--os-cloud` or the `OS_*` variables failed.
     #[error("{0} (connecting through Keystone; use --data-dir for a local member)")]
-    Cloud(#[from] openstack::Error),
+    Cloud(#[from] openstack_client::Error),
+    /// A tenant's command, a call to the REST API, or the output failed.
+    #[error(transparent)]
+    Client(#[from] jeroboam_client::Error),
     /// This many `doctor` checks failed.
     #[error("{0} of the checks failed")]
     ChecksFailed(usize),
@@ -63,7 +66,8 @@ impl Error {
     /// Returns the exit status: 1 general failure, 2 configuration or usage, 3 data directory, 4 listen address, 5 fatal error.
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::Config(_) | Self::Cloud(openstack::Error::Settings(_)) => 2,
+            Self::Config(_) | Self::Cloud(openstack_client::Error::Settings(_)) => 2,
+            Self::Client(error) => error.exit_code(),
             Self::Directory(_) => 3,
             Self::Address { .. } => 4,
             Self::Fatal(_) => 5,

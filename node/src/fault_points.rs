@@ -25,7 +25,7 @@ fn root() -> PathBuf {
 fn in_code() -> BTreeSet<(String, bool)> {
     let mut files = Vec::new();
     for crate_of_ours in ["model", "storage", "raft", "conductor", "drivers", "api", "node"] {
-        sources(&root().join(crate_of_ours).join("src"), &mut files);
+        sources(&root().join(crate_of_ours), &mut files);
     }
     let mut found = BTreeSet::new();
     for file in files.iter().filter(|file| {

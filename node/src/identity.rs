@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use api::{Identity, Lookups, Policy, Tokens};
-use openstack::{HttpTransport, Session};
+use openstack_client::{HttpTransport, Session};
 use raft::platform::Platform;
 
 use crate::{
@@ -35,7 +35,7 @@ pub(crate) fn session(keystone: &config::Keystone) -> Result<Session, Error> {
 
 /// Like [`session`], with a custom request timeout.
 fn session_with_timeout(keystone: &config::Keystone, wait: Duration) -> Result<Session, Error> {
-    let limits = openstack::Limits { whole: wait, connect: wait, bytes: MAX_RESPONSE_BYTES };
+    let limits = openstack_client::Limits { whole: wait, connect: wait, bytes: MAX_RESPONSE_BYTES };
     let wire =
         HttpTransport::new(limits, keystone.authorities.as_deref()).map_err(|error| config::Error(format!("keystone.cafile: {error}")))?;
     let session = Session::new(&keystone.auth_url, keystone.credentials.clone(), Arc::new(wire));

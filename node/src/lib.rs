@@ -1,6 +1,6 @@
 //! The `jeroboam` binary: configuration, startup, shutdown and the command line. The service's logic lives in the other crates.
 //!
-//! * [`cli`] parses commands, and [`control`] carries them to a running member. The tenants' commands use `api_client` instead.
+//! * [`cli`] parses commands, and [`control`] carries them to a running member. The tenants' commands are in `jeroboam_client`.
 //! * [`config`] loads the configuration; `config/default.toml` is its reference.
 //! * `run` is the server's main function: [`boot`] starts the `components` on the runtimes of `runtime`, and `shutdown` stops them.
 //! * `serve` is the REST listener, with `tls`, `connections`, `source_limit`, `client`, `framing` and `linger`.
@@ -16,7 +16,6 @@
 //! * `shutdown` stops what `boot` started, in reverse order and with a time limit per step; no task outlives its runtime.
 //! * Every failure ends the process with a one-line message and an exit status ([`Error`]).
 
-mod api_client;
 mod audit;
 mod autoscaler;
 mod backup;

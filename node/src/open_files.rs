@@ -43,7 +43,7 @@ pub(crate) fn fit(config: &mut Config) {
     (config.api.connections, config.raft.max_connections) = (api, peers);
     let watches = most_watches(limit.saturating_sub(api + peers));
     if watches < config.conductor.watches {
-        tracing::info!(limit, watches, "the limit of open files allows fewer than conductor.watches");
+        tracing::warn!(limit, watches, "the limit of open files allows fewer than conductor.watches");
         config.conductor.watches = watches;
     }
 }

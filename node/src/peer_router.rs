@@ -13,6 +13,8 @@ use crate::{
 };
 
 /// The handler of all peer RPCs.
+#[derive(derive_more::Debug)]
+#[debug("PeerRouter(..)")]
 pub struct PeerRouter {
     handle: Handle,
     keyring: Option<Keyring>,
@@ -24,12 +26,6 @@ impl PeerRouter {
     /// Wraps the conductor's handler.
     pub(crate) fn new(handle: Handle, keyring: Option<Keyring>, conductor: Arc<dyn CallHandler>, diagnostics: Weak<Diagnostics>) -> Self {
         Self { handle, keyring, conductor, diagnostics }
-    }
-}
-
-impl std::fmt::Debug for PeerRouter {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("PeerRouter").finish_non_exhaustive()
     }
 }
 

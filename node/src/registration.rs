@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use drivers::{Caller, Registry};
+use drivers_core::{Caller, Registry};
 use model::{Command, command::MemberStarted, id::ClusterId, member::Member};
 use raft::{Handle, handle::Write, platform::Platform};
 use tokio::time::{Instant, sleep, timeout};

@@ -4,7 +4,7 @@
 //! that a start would refuse, such as a new certificate with the old key, is logged and ignored. It is tried again at every poll, because
 //! the obstacle may be the clock or the Raft group's state. Open connections keep their certificates.
 
-use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use futures::future::{OptionFuture, join, join_all};
 use raft::Handle;
@@ -17,7 +17,8 @@ use crate::{Error, barbican};
 pub(crate) type Apply = Box<dyn FnOnce() + Send>;
 
 /// A set of files to reload when they change, and at a configuration reload.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("ReloadJob({what:?}, ..)")]
 pub(crate) struct ReloadJob {
     /// A description for the log.
     what: &'static str,
@@ -49,12 +50,6 @@ impl ReloadJob {
         let job = self.clone();
         let prepared = spawn_blocking(move || job.prepare()).await.map_err(|panic| panic.to_string())?;
         prepared.map(|apply| apply()).map_err(|error| error.to_string())
-    }
-}
-
-impl fmt::Debug for ReloadJob {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ReloadJob").field("what", &self.what).finish_non_exhaustive()
     }
 }
 

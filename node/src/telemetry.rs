@@ -23,7 +23,22 @@ impl LogFilter {
 }
 
 fn parse(directives: &str) -> Result<EnvFilter, Error> {
-    EnvFilter::try_new(directives).map_err(|error| Error(format!("log.filter: {error}")))
+    let current = Vec::from_iter(directives.split(',').map(with_current_target)).join(",");
+    EnvFilter::try_new(current).map_err(|error| Error(format!("log.filter: {error}")))
+}
+
+/// Translates the targets of releases in which all drivers were one crate.
+fn with_current_target(directive: &str) -> String {
+    let Some(rest) = directive.trim_start().strip_prefix("drivers::") else {
+        return directive.strip_prefix("openstack::").map_or_else(|| directive.to_owned(), |rest| format!("openstack_client::{rest}"));
+    };
+    match rest.split([':', '=', '[']).next().unwrap_or_default() {
+        "native" => rest.replacen("native", "drivers_openstack", 1),
+        "mesos" => rest.replacen("mesos", "drivers_marathon", 1),
+        "attach" | "cloud" | "heat" | "local" => format!("drivers_{rest}"),
+        "docker" | "kubernetes" | "swarm" => format!("drivers_engines::{rest}"),
+        _ => format!("drivers_core::{rest}"),
+    }
 }
 
 /// Starts logging for the whole process.
@@ -41,4 +56,14 @@ pub(crate) fn start(log: &Log) -> Result<LogFilter, Error> {
         Format::Json => registry.with(fmt::layer().json().flatten_event(true).with_writer(std::io::stderr)).try_init(),
     };
     started.map(|()| LogFilter(handle)).map_err(|error| Error(format!("failed to start logging: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn released_targets_keep_their_meaning() {
+        let given = ["drivers::native::join=debug", "drivers::swarm", "openstack::session=off", "drivers_openstack::join", "drivers=trace"];
+        let current = ["drivers_openstack::join=debug", "drivers_engines::swarm", "openstack_client::session=off", given[3], given[4]];
+        assert_eq!(given.map(super::with_current_target), current);
+    }
 }

@@ -59,14 +59,10 @@ pub struct Boot {
 }
 
 /// A running member. Dropping it does not stop it: call [`Member::stop`].
+#[derive(derive_more::Debug)]
+#[debug("Member({handle:?}, ..)")]
 pub struct Member {
     handle: Handle,
-}
-
-impl std::fmt::Debug for Member {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Member").field("handle", &self.handle).finish_non_exhaustive()
-    }
 }
 
 /// Starts the first member of a new Raft group as its only voter. The store must be empty and belong to member 1.

@@ -1,6 +1,6 @@
 //! Consensus: orders commands in a replicated log and applies them on every member of the Raft group.
 //!
-//! Wraps openraft, its storage and its transport in one cloneable [`Handle`]. No openraft or tonic type is public, and everything stored or
+//! Wraps openraft, its storage and its transport in one cloneable [`Handle`]. No openraft type is public, and everything stored or
 //! sent uses this crate's own prost encoding.
 //!
 //! # Layout
@@ -71,6 +71,7 @@ pub use store::{
 };
 #[doc(hidden)]
 pub use transport::handler as answer;
+pub use transport::raw::RawCodec;
 pub use transport::{
     handler::{ByteStream, CallHandler, Refused},
     tls::{self, PeerTls},

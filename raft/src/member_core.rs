@@ -19,18 +19,14 @@ use crate::{
 pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
 
 /// A running member.
+#[derive(derive_more::Debug)]
+#[debug("MemberCore({:?}, ..)", shared.identity)]
 pub(crate) struct MemberCore {
     pub(crate) shared: Arc<Shared>,
     pub(crate) raft: Raft,
     pub(crate) peers: Arc<Peers>,
     pub(crate) snapshots: Snapshots,
     pub(crate) started: Instant,
-}
-
-impl std::fmt::Debug for MemberCore {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MemberCore").field("identity", &self.shared.identity).finish_non_exhaustive()
-    }
 }
 
 impl MemberCore {

@@ -28,6 +28,8 @@ pub(crate) struct Identity {
 }
 
 /// A member's state, by subsystem. Created before the Raft instance, because the log store and the state machine hold it too.
+#[derive(derive_more::Debug)]
+#[debug("Shared({identity:?}, ..)")]
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
     pub(crate) settings: Settings,
@@ -41,12 +43,6 @@ pub(crate) struct Shared {
     pub(crate) fatal: Fatal,
     pub(crate) tasks: Arc<Tasks>,
     pub(crate) counters: AtomicCounters,
-}
-
-impl std::fmt::Debug for Shared {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Shared").field("identity", &self.identity).finish_non_exhaustive()
-    }
 }
 
 /// The arguments of [`Shared::new`].

@@ -235,6 +235,8 @@ test('markup in names stays text', async (t) => {
   }
   await button(page, 'Create cluster').click();
   await page.getByLabel('Template').selectOption(template);
+  await page.getByText('Known labels').click();
+  await page.getByText(/service range.*default 10\.254\.0\.0\/16/).waitFor();
   await page.getByLabel('Labels').fill(`note=${MARKUP}`);
   await expectText('template ', 'project ', 'user ');
   await submit(page, { Name: 'marked' });

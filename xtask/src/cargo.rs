@@ -4,40 +4,23 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use crate::{
-    command::{Command, which},
+    command::Command,
     files::{self, cache, checkout, target, variable},
-    install, source_times,
+    install, rocksdb, source_times,
 };
 
 /// All packages are named, so that libraries keep the features of the other builds.
-pub(crate) const WITH_FAULTS: &[&str] = &["--locked", "--workspace", "--features", "jeroboam/faults,drivers/contract"];
+pub(crate) const WITH_FAULTS: &[&str] = &["--locked", "--workspace", "--features", "jeroboam/faults"];
 
 /// Installs the compilers, and RocksDB if conda-forge is within reach.
 pub(crate) fn prepare() -> Result<()> {
-    install::debian(&["g++", "make", "git", "curl", "ca-certificates", "pkg-config", "ccache", "libclang-dev"])?;
-    if let Some(version) = prebuilt_rocksdb()?.filter(|_| install::conda_installer().is_some())
-        && let Err(error) = install::conda(&format!("rocksdb-{version}"), &[&format!("rocksdb={version}")])
-    {
-        say!("{error:#}\nRocksDB will be compiled from source");
-    }
+    install::debian(&["g++", "make", "git", "curl", "ca-certificates", "pkg-config", "libclang-dev"])?;
+    rocksdb::download()?;
     install::check_free_space()
 }
 
-/// The library's version, unless it must be compiled. That of librocksdb-sys ends in it: 0.19.0+11.8.1.
-fn prebuilt_rocksdb() -> Result<Option<String>> {
-    let mode = variable("JEROBOAM_ROCKSDB").unwrap_or_else(|| "auto".to_owned());
-    ensure!(["auto", "source"].contains(&mode.as_str()), "JEROBOAM_ROCKSDB is {mode:?}; it must be auto or source");
-    let lock = files::read("Cargo.lock")?;
-    let version = lock.split("name = \"librocksdb-sys\"").nth(1).and_then(|rest| rest.split(['+', '"']).nth(2));
-    Ok((mode == "auto").then_some(version.context("Cargo.lock has no RocksDB")?.to_owned()))
-}
-
 fn base() -> Command {
-    let or = |name, default: String| (name, variable(name).unwrap_or(default));
-    // RocksDB's C++ is compiled under a path that differs from clone to clone.
-    let cargo = cmd!("cargo").limit(3 * 3600).env("CCACHE_NOHASHDIR", "1").env("CCACHE_SLOPPINESS", "time_macros");
-    let ccache = [or("CC", "ccache gcc".to_owned()), or("CXX", "ccache g++".to_owned()), or("CCACHE_DIR", files::home(".cache/ccache"))];
-    cargo.envs(if which("ccache").is_some() { &ccache } else { &[] })
+    cmd!("cargo").limit(3 * 3600)
 }
 
 /// One record serves all profiles, because a file has one time.
@@ -45,28 +28,42 @@ fn share_builds() -> Result<()> {
     source_times::align(&checkout(""), &target("sources"))
 }
 
-fn with_rocksdb() -> Result<Command> {
-    let Some(prefix) = prebuilt_rocksdb()?.map(|version| cache(&format!("rocksdb-{version}"))) else { return Ok(base()) };
-    if !files::exists(&format!("{prefix}/complete")) {
-        return Ok(base());
-    }
-    let flags = format!("CARGO_TARGET_{}_UNKNOWN_LINUX_GNU_RUSTFLAGS", std::env::consts::ARCH.to_uppercase());
-    Ok(base().env("ROCKSDB_LIB_DIR", &format!("{prefix}/lib")).env(&flags, &format!("-C link-arg=-Wl,-rpath,{prefix}/lib")))
-}
-
 /// Cargo for tests and the demo.
 pub(crate) fn dev(arguments: &[&str]) -> Result<Command> {
     // These read no build products, so they must not take the target directory from a build in another checkout.
-    if !matches!(arguments, ["fmt" | "metadata" | "tree", ..]) {
-        share_builds()?;
+    if matches!(arguments, ["fmt" | "metadata" | "tree", ..]) {
+        return Ok(base().args(arguments));
     }
-    // With the real commit in the program, each commit would compile the member and its tests again.
-    Ok(with_rocksdb()?.env("JEROBOAM_COMMIT", "development").args(arguments))
+    for_dev(base().args(with_all_features(arguments)))
 }
 
-/// Cargo for packages and measurements. RocksDB is compiled from source: conda-forge's build computes CRC32C in software, and needs conda's
-/// C++ runtime. RUSTFLAGS replaces the flags of .cargo/config.toml, so that the result is that of the documented `cargo install`.
+/// Adds the environment of [`dev`] to Cargo, or to a program that runs it.
+pub(crate) fn for_dev(cargo: Command) -> Result<Command> {
+    share_builds()?;
+    // Seeding from the processor's jitter would be most of a short test's time. Many tests wait, so more run at once than there are cores.
+    let threads = variable("RUST_TEST_THREADS").unwrap_or(std::thread::available_parallelism()?.get().max(6).to_string());
+    let cargo = cargo.env("AWS_LC_SYS_NO_JITTER_ENTROPY", "1").env("RUST_TEST_THREADS", &threads);
+    // With the real commit in the program, each commit would compile the member and its tests again.
+    Ok(rocksdb::for_tests(cargo)?.env("JEROBOAM_COMMIT", "development"))
+}
+
+/// Adds the package `all-features` to a selection of packages, so that their dependencies are not compiled again with fewer features.
+fn with_all_features<'a>(arguments: &[&'a str]) -> Vec<&'a str> {
+    let builds = matches!(arguments, ["build" | "b" | "check" | "c" | "clippy" | "test" | "t" | "nextest", ..]);
+    let mut options = arguments.iter().take_while(|argument| builds && **argument != "--");
+    let Some(place) = options.position(|option| option.starts_with("-p") || option.starts_with("--package")) else {
+        return arguments.to_vec();
+    };
+    [&arguments[..place], &["--package=all-features"], &arguments[place..]].concat()
+}
+
+/// Cargo for packages and measurements.
 pub(crate) fn release(arguments: &[&str]) -> Result<Command> {
+    rocksdb::for_release(as_user(arguments)?)
+}
+
+/// Cargo as in the documented `cargo install`: it compiles RocksDB itself, and RUSTFLAGS replaces the flags of .cargo/config.toml.
+pub(crate) fn as_user(arguments: &[&str]) -> Result<Command> {
     share_builds()?;
     let processor = cfg!(target_arch = "x86_64").then(|| "-C target-feature=+sse4.2,+pclmulqdq".to_owned());
     // The build script would find the commit too, but it does not run again when another checkout takes over the target directory.
@@ -78,8 +75,15 @@ pub(crate) fn release(arguments: &[&str]) -> Result<Command> {
 /// Builds these programs in the dev profile, or else all.
 pub(crate) fn build(programs: &[&str]) -> Result<()> {
     let selection = if programs.is_empty() { vec!["--bins"] } else { programs.iter().flat_map(|name| ["--bin", name]).collect() };
-    // With the feature that the tests enable, `drivers` and all that depends on it are compiled once for both.
-    dev(&["build", "--workspace", "--locked", "--features", "drivers/contract"])?.args(selection).run()
+    dev(&["build", "--workspace", "--locked"])?.args(selection).run()
+}
+
+/// Builds a program in the dev profile, but with these packages optimized.
+pub(crate) fn build_optimized(program: &str, packages: &str, options: &[&str]) -> Result<()> {
+    let settings = |name| {
+        ["opt-level=3", "incremental=false", "codegen-units=1"].map(|setting| format!("--config=profile.dev.package.{name}.{setting}"))
+    };
+    dev(&["build", "--workspace", "--locked", "--bin", program])?.args(packages.split(' ').flat_map(settings)).args(options).run()
 }
 
 /// Builds the member with fault points.
@@ -97,26 +101,15 @@ pub(crate) fn member() -> String {
     variable("JEROBOAM_BINARY").map_or_else(|| program("jeroboam"), |path| files::argument(&path))
 }
 
-pub(crate) struct TestBinary {
-    pub executable: String,
-    /// The package's directory.
-    pub package: String,
-    pub target: String,
-}
-
-/// Builds the workspace's tests.
-pub(crate) fn test_binaries(cargo: Command) -> Result<Vec<TestBinary>> {
+/// Builds tests, and returns the path of the test binary of the package in this directory.
+pub(crate) fn test_binary(cargo: Command, package: &str) -> Result<String> {
     let messages = cargo.args(["--no-run", "--message-format=json-render-diagnostics"]).read_verbosely()?;
     let binary = |message: Value| {
-        Some(TestBinary {
-            executable: message["executable"].as_str().filter(|_| message["profile"]["test"] == true)?.to_owned(),
-            package: message["manifest_path"].as_str()?.trim_end_matches("/Cargo.toml").to_owned(),
-            target: message["target"]["name"].as_str()?.to_owned(),
-        })
+        let is_wanted =
+            message["manifest_path"].as_str()?.ends_with(&format!("/{package}/Cargo.toml")) && message["profile"]["test"] == true;
+        message["executable"].as_str().filter(|_| is_wanted).map(str::to_owned)
     };
-    let binaries: Vec<_> = messages.lines().filter_map(|line| binary(serde_json::from_str(line).ok()?)).collect();
-    ensure!(!binaries.is_empty(), "cargo built no test binary");
-    Ok(binaries)
+    messages.lines().find_map(|line| binary(serde_json::from_str(line).ok()?)).with_context(|| format!("{package} has no test binary"))
 }
 
 /// Gives a commit's crates build products of their own: Cargo hashes the wrapper's path into their file names. Otherwise they would
@@ -131,7 +124,7 @@ pub(crate) fn apart(cargo: Command, commit: &str) -> Result<Command> {
 pub(crate) fn in_previous(commit: &str) -> Result<Command> {
     let directory = cache(&format!("releases/{commit}"));
     let variables = [("CARGO_BUILD_BUILD_DIR", target("")), ("CARGO_TARGET_DIR", format!("{directory}/target"))];
-    Ok(apart(with_rocksdb()?, commit)?.envs(&variables).directory(&format!("{directory}/source")))
+    Ok(apart(rocksdb::for_tests(base())?, commit)?.envs(&variables).directory(&format!("{directory}/source")))
 }
 
 /// Builds `jeroboam` as it was at a commit, once, and returns its path.
@@ -150,7 +143,6 @@ pub(crate) fn previous(commit: &str) -> Result<String> {
     files::copy(".cargo/config.toml", &format!("{source}/.cargo/"))?;
     let manifest = format!("{source}/Cargo.toml");
     let today = sections(&files::read("Cargo.toml")?, |header| header.starts_with("[profile.dev"));
-    let today = today.replace("[profile.dev.package]\n", "[profile.dev.package]\nnode.opt-level = 0\n");
     files::write(&manifest, sections(&files::read(&manifest)?, |header| !header.starts_with("[profile.")) + &today)?;
     in_previous(commit)?.args(["build", "--locked", "--workspace", "--bin", "jeroboam"]).run()?;
     files::copy(&format!("{directory}/target/debug/jeroboam"), &format!("{binary}.new"))?;
@@ -167,4 +159,40 @@ fn sections(toml: &str, wanted: impl Fn(&str) -> bool) -> String {
         keep
     });
     lines.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn tree(selection: &str) -> BTreeSet<String> {
+        let tree = cmd!("cargo tree --frozen --prefix none --format").args(["{p} {f}"]).args(selection.split(' ')).read().unwrap();
+        tree.lines().map(|line| line.trim_end_matches("(*)").trim().to_owned()).collect()
+    }
+
+    #[test]
+    fn one_package_gets_the_features_of_the_whole_workspace() {
+        let (all, own) = (tree("--workspace"), tree("--package all-features"));
+        let missing = Vec::from_iter(all.difference(&own).filter(|line| line.contains(' ') && !line.contains(" (/")));
+        assert!(missing.is_empty() && own.is_subset(&all), "add these to tests/all-features/Cargo.toml: {missing:?}");
+        assert_eq!(with_all_features(&["test", "-p", "api", "--", "-p"]), ["test", "--package=all-features", "-p", "api", "--", "-p"]);
+        for unchanged in [&["run", "-p", "demo"][..], &["test", "--", "-p"], &["clean", "-p", "api"]] {
+            assert_eq!(with_all_features(unchanged), unchanged);
+        }
+    }
+
+    #[test]
+    fn dependencies_point_one_way() {
+        let names = |package: &str, prefixes: &[&str]| {
+            let lines = tree(&format!("--edges normal --package {package}")).into_iter();
+            let names = lines.filter_map(|line| line.split(' ').next().map(str::to_owned));
+            Vec::from_iter(names.filter(|name| prefixes.iter().any(|prefix| name.starts_with(prefix))))
+        };
+        assert_eq!(names("conductor", &["drivers", "api", "kube", "bollard"]), ["drivers-core"]);
+        assert_eq!(names("api", &["drivers", "conductor", "api"]), ["api"]);
+        assert_eq!(names("drivers", &["raft", "storage", "model"]), ["model"]);
+        assert_eq!(names("jeroboam-client", &["librocksdb", "model", "input"]), ["input"]);
+    }
 }

@@ -18,6 +18,7 @@ mod members;
 mod node_image;
 mod package;
 mod playground;
+mod rocksdb;
 mod services;
 mod skips;
 mod source_times;

@@ -20,7 +20,7 @@ use std::{
 };
 
 use lru::LruCache;
-use openstack::{Session, Token, keystone};
+use openstack_client::{Session, Token, keystone};
 use raft::platform::WallClock;
 use sha2::{Digest, Sha256};
 use tokio::{

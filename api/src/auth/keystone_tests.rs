@@ -3,7 +3,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
-use openstack::{Credentials, Error, HttpResponse, Scope, Secret, Transport, User};
+use openstack_client::{Credentials, Error, HttpResponse, Scope, Secret, Transport, User};
 use testkit::backend::cloud::{self, Cloud, CloudRequest};
 
 use super::*;

@@ -7,6 +7,7 @@
 
 pub(crate) mod features;
 pub(crate) mod files;
+pub(crate) mod labels;
 pub(crate) mod session;
 
 use crate::{error::Error, rest::call::Call};

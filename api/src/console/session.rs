@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use http::{HeaderName, HeaderValue, Method, header};
-use openstack::{Credentials, DomainRef, Scope, Secret, Target, User};
+use openstack_client::{Credentials, DomainRef, Scope, Secret, Target, User};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -68,7 +68,7 @@ fn read_credentials(fields: &mut Fields) -> Credentials {
 }
 
 /// Runs calls to Keystone within its time limit. The cause of a failure is only logged, because the client may be anonymous.
-async fn ask<T>(keystone: &Keystone, calls: impl Future<Output = Result<T, openstack::Error>>) -> Result<T, Error> {
+async fn ask<T>(keystone: &Keystone, calls: impl Future<Output = Result<T, openstack_client::Error>>) -> Result<T, Error> {
     let reason = match tokio::time::timeout(keystone.timeout(), calls).await {
         Ok(Ok(answer)) => return Ok(answer),
         Ok(Err(error)) => error.to_string(),
@@ -93,7 +93,7 @@ pub(crate) async fn login(call: &Call<'_>) -> Result<Reply<Issued<'static>, 201>
     let granted = ask(&keystone, async {
         match session.granted().await {
             // Keystone answers 404 for an unknown application credential. One message for all causes reveals no names.
-            Err(openstack::Error::Credentials(_) | openstack::Error::Refused { status: 400 | 404, .. }) => Ok(None),
+            Err(openstack_client::Error::Credentials(_) | openstack_client::Error::Refused { status: 400 | 404, .. }) => Ok(None),
             other => other.map(Some),
         }
     });
@@ -109,7 +109,7 @@ pub(crate) async fn logout(call: &Call<'_>) -> Result<NoContent, Error> {
     let mut subject = HeaderValue::try_from(call.token.expose()).map_err(Error::internal)?;
     subject.set_sensitive(true);
     let revoked = ask(&keystone, async {
-        let Some(token) = openstack::keystone::validate(keystone.session(), call.token.expose()).await? else { return Ok(true) };
+        let Some(token) = openstack_client::keystone::validate(keystone.session(), call.token.expose()).await? else { return Ok(true) };
         let session = keystone.session().with_guest_token(call.token.clone(), Arc::new(token));
         let response = session.ask(Target::KEYSTONE, Method::DELETE, "/auth/tokens", None, &[(SUBJECT_TOKEN, subject)]).await?;
         Ok(response.status.is_success())

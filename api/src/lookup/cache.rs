@@ -7,7 +7,7 @@ use std::{
 };
 
 use lru::LruCache;
-use openstack::{Secret, Token};
+use openstack_client::{Secret, Token};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 

@@ -23,45 +23,25 @@ mod spec;
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use openstack::{Secret, Session, Target, Token, keystone, trust};
+use openstack_client::{Secret, Session, Target, Token, keystone, trust};
 use tokio::{
     sync::{Semaphore, SemaphorePermit},
     time::{Instant, timeout_at},
 };
 
+pub use self::reference::Service;
 pub(crate) use self::spec::{cluster, flavor_size, machines, root_volume, template, version_in_use};
 use self::{
     cache::Cache,
     reference::{Reference, Resolved},
 };
-use crate::{error::Error, rest::call::Call};
+use crate::error::Error;
 
 /// The most requests that may run lookups concurrently.
 const CONCURRENCY: usize = 32;
 
-/// An OpenStack service to query.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Service {
-    /// For key pairs and flavors.
-    Nova,
-    /// For images.
-    Glance,
-    /// For networks and subnets.
-    Neutron,
-}
-
-impl std::str::FromStr for Service {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "nova" => Ok(Self::Nova),
-            "glance" => Ok(Self::Glance),
-            "neutron" => Ok(Self::Neutron),
-            other => Err(format!("{other:?} is not nova, glance or neutron")),
-        }
-    }
-}
+/// The token, the ID and the deadline of a request.
+pub(crate) type Requester<'a> = (&'a Secret, &'a str, Instant);
 
 /// Lookup settings.
 #[derive(Clone, Debug)]
@@ -103,14 +83,13 @@ impl Lookups {
     ///
     /// # Errors
     /// A missing or forbidden resource takes precedence over an unavailable service (503).
-    async fn resolve(&self, call: &Call<'_>, references: &[Reference<'_>]) -> Result<Vec<Resolved>, Error> {
-        let token = &call.token;
+    async fn resolve(&self, (token, request_id, deadline): Requester<'_>, references: &[Reference<'_>]) -> Result<Vec<Resolved>, Error> {
         let known = || references.iter().map(|reference| self.known(token, reference)).collect::<Vec<_>>();
         let mut results = known();
         let Some((first, _)) = references.iter().zip(&results).find(|(_, resolved)| resolved.is_none()) else {
             return Ok(results.into_iter().flatten().collect());
         };
-        let until = call.deadline.min(Instant::now() + self.settings.wait);
+        let until = deadline.min(Instant::now() + self.settings.wait);
         let flight = self.cache.flight(token, first);
         let leading = flight.try_lock();
         if leading.is_err() {
@@ -119,7 +98,7 @@ impl Lookups {
             results = known();
         }
         let _permit = self.permit(until).await?;
-        let session = &self.own.with_guest_token(token.clone(), self.described(token, until).await?).with_request_id(&call.id);
+        let session = &self.own.with_guest_token(token.clone(), self.described(token, until).await?).with_request_id(request_id);
         let open = references.iter().zip(&mut results).filter(|(_, resolved)| resolved.is_none());
         let asked = open.map(|(reference, resolved)| async move {
             let found = reference.resolve(session, until).await?;
@@ -136,12 +115,12 @@ impl Lookups {
 
     /// Whether Keystone is known to forbid trusts to the caller's token. Older releases allow them to unrestricted application credentials,
     /// so Keystone is asked.
-    pub(crate) async fn trusts_are_forbidden(&self, call: &Call<'_>) -> bool {
-        let until = call.deadline.min(Instant::now() + self.settings.wait);
+    pub(crate) async fn trusts_are_forbidden(&self, (token, request_id, deadline): Requester<'_>) -> bool {
+        let until = deadline.min(Instant::now() + self.settings.wait);
         let Ok(_permit) = self.permit(until).await else { return false };
-        let Ok(token) = self.described(&call.token, until).await else { return false };
-        let Some(restricted) = token.application_credential.as_ref().map(|credential| credential.restricted) else { return false };
-        let session = self.own.with_guest_token(call.token.clone(), token).with_request_id(&call.id);
+        let Ok(described) = self.described(token, until).await else { return false };
+        let Some(restricted) = described.application_credential.as_ref().map(|credential| credential.restricted) else { return false };
+        let session = self.own.with_guest_token(token.clone(), described).with_request_id(request_id);
         restricted || timeout_at(until, trust::may_list(&session)).await == Ok(Ok(false))
     }
 

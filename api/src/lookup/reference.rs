@@ -1,14 +1,34 @@
 //! Looks up one OpenStack resource and maps failures to API errors.
 
 use model::{Class, cluster::skew::KubeVersion, lookup::Found};
-use openstack::{Session, glance, neutron, nova};
+use openstack_client::{Session, glance, neutron, nova};
 use tokio::time::{Instant, timeout_at};
 
-use super::Service;
-use crate::{
-    error::Error,
-    rest::{call::require_one, decode::fields::shortened},
-};
+use crate::{error::Error, rest::decode::fields::shortened};
+
+/// An OpenStack service to query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Service {
+    /// For key pairs and flavors.
+    Nova,
+    /// For images.
+    Glance,
+    /// For networks and subnets.
+    Neutron,
+}
+
+impl std::str::FromStr for Service {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "nova" => Ok(Self::Nova),
+            "glance" => Ok(Self::Glance),
+            "neutron" => Ok(Self::Neutron),
+            other => Err(format!("{other:?} is not nova, glance or neutron")),
+        }
+    }
+}
 
 /// A resource, by the id or name that the user gave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,21 +108,24 @@ impl Reference<'_> {
     pub(super) async fn resolve(&self, session: &Session, until: Instant) -> Result<Resolved, Error> {
         let found = match timeout_at(until, self.find(session)).await {
             Ok(Ok(found)) => found,
-            Ok(Err(openstack::Error::NoEndpoint { .. })) => return Ok(Resolved::Skipped),
+            Ok(Err(openstack_client::Error::NoEndpoint { .. })) => return Ok(Resolved::Skipped),
             Ok(Err(error)) => return Err(self.lookup_error(&error)),
             Err(_) => return Err(Error::busy(format!("the {} could not be looked up in time", self.noun()))),
         };
         let missing = if matches!(self, Self::Keypair(_)) { Class::Missing } else { Class::Invalid };
-        require_one(found, self.noun(), self.ident()).map_err(|error| error.reclassify(Class::Missing, missing))?.ok_or_else(|| {
-            Error::invalid(format!(
-                "the image {} has no property os_distro; set it to the image's distribution in Glance",
-                shortened(self.ident())
-            ))
-        })
+        found
+            .required(self.noun(), shortened(self.ident()))
+            .map_err(|refusal| Error::from(refusal).reclassify(Class::Missing, missing))?
+            .ok_or_else(|| {
+                Error::invalid(format!(
+                    "the image {} has no property os_distro; set it to the image's distribution in Glance",
+                    shortened(self.ident())
+                ))
+            })
     }
 
     /// Queries the service. A match is `None` if it is an image without `os_distro`.
-    async fn find(&self, session: &Session) -> Result<Found<Option<Resolved>>, openstack::Error> {
+    async fn find(&self, session: &Session) -> Result<Found<Option<Resolved>>, openstack_client::Error> {
         let there = |things: Vec<neutron::Resource>| {
             single(things.into_iter().map(|found| Some(Resolved::Network { id: found.id, range: found.cidr })))
         };
@@ -125,11 +148,11 @@ impl Reference<'_> {
         })
     }
 
-    fn lookup_error(&self, error: &openstack::Error) -> Error {
+    fn lookup_error(&self, error: &openstack_client::Error) -> Error {
         let words = format!("the {} could not be looked up: {error}", self.noun());
         match error {
-            openstack::Error::Refused { status: 403, .. } => Error::forbidden(words),
-            openstack::Error::Settings(_) => Error::internal(words),
+            openstack_client::Error::Refused { status: 403, .. } => Error::forbidden(words),
+            openstack_client::Error::Settings(_) => Error::internal(words),
             error if error.is_transient() => Error::busy(words),
             _ => Error::invalid(words),
         }

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The label that gives nodes a root volume instead of the flavor's disk.
-const ROOT_VOLUME: &str = "boot_volume_size";
+const ROOT_VOLUME: &str = labels::BOOT_VOLUME_SIZE.name;
 
 /// The facts that lookups have found out.
 #[derive(Debug, Default)]
@@ -68,7 +68,7 @@ pub(crate) async fn template(call: &Call<'_>, spec: &mut TemplateSpec, before: O
             let disks_matter = root_volume(&before.labels) != root_volume(&spec.labels);
             references.retain(|reference| !old.contains(reference) || (disks_matter && matches!(reference, Reference::Flavor(_))));
         }
-        let results = lookups.resolve(call, &references).await?;
+        let results = lookups.resolve(call.requester(), &references).await?;
         for (reference, resolved) in references.iter().zip(results) {
             match resolved {
                 Resolved::Image { distro: found, .. } => distro = Some(found),
@@ -96,7 +96,7 @@ pub(crate) async fn cluster(call: &Call<'_>, spec: &ClusterSpec, template: &Temp
         spec.fixed_subnet.as_deref().map(Reference::FixedSubnet),
         spec.keypair.as_deref().map(Reference::Keypair),
     ]);
-    let results = lookups.resolve(call, &references).await?;
+    let results = lookups.resolve(call.requester(), &references).await?;
     match references.iter().zip(&results).find(|(_, resolved)| resolved.is_diskless() && root_volume(&spec.labels) == 0) {
         Some((flavor, _)) => Err(diskless(flavor.ident())),
         None => Ok(Facts::of(&references, results, (spec.flavor_id.as_deref(), spec.master_flavor_id.as_deref()))),
@@ -112,7 +112,7 @@ pub(crate) async fn machines(
 ) -> Result<Facts, Error> {
     let Some(lookups) = &call.app.settings.lookups else { return Ok(Facts::default()) };
     let references = unique([image.map(Reference::Image), flavor.map(Reference::Flavor)]);
-    let results = lookups.resolve(call, &references).await?;
+    let results = lookups.resolve(call.requester(), &references).await?;
     let bare = results.iter().any(Resolved::is_diskless) && root_volume(labels) == 0;
     flavor.filter(|_| bare).map_or_else(|| Ok(Facts::of(&references, results, (flavor, None))), |flavor| Err(diskless(flavor)))
 }
@@ -123,7 +123,7 @@ pub(crate) async fn machines(
 /// 503 if Nova is unavailable.
 pub(crate) async fn flavor_size(call: &Call<'_>, flavor: &str) -> Result<Option<(u64, u64)>, Error> {
     let Some(lookups) = &call.app.settings.lookups else { return Ok(None) };
-    match lookups.resolve(call, &[Reference::Flavor(flavor)]).await.as_deref() {
+    match lookups.resolve(call.requester(), &[Reference::Flavor(flavor)]).await.as_deref() {
         Ok([Resolved::Flavor { size, .. }]) => Ok(Some(*size)),
         Err(error) if !error.status().is_client_error() => Err(Error::busy(error.to_string())),
         _ => Ok(None),

@@ -18,7 +18,6 @@ use std::sync::LazyLock;
 
 use axum::body::Body;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use bytes::Bytes;
 use http::{HeaderName, header};
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
@@ -29,18 +28,15 @@ use crate::{
     rest::{
         call::Call,
         reply::{MediaType, Raw, Reply},
-        router::ROUTES,
+        route::Route,
     },
 };
-use line::Line;
 
 /// The viewer. Its only script is between the tags in [`SCRIPT`].
 const PAGE: &str = include_str!("docs.html");
 const SCRIPT: (&str, &str) = ("<script>", "</script>");
 
 const POLICY: HeaderName = HeaderName::from_static("content-security-policy");
-
-static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| Bytes::from(document_of_all().to_string()));
 
 /// The viewer's Content Security Policy: run its own script and fetch the document.
 static PAGE_POLICY: LazyLock<String> = LazyLock::new(|| {
@@ -64,30 +60,17 @@ impl MediaType for Html {
     const NAME: &'static str = "text/html; charset=utf-8";
 }
 
-/// `GET /openapi.json`
-pub(crate) async fn document(_: &Call<'_>) -> Result<Reply<Raw<AnyJson>>, Error> {
-    Ok(Reply::raw(Body::from(DOCUMENT.clone())).with(header::CACHE_CONTROL, "no-cache"))
-}
-
 /// `GET /docs`
 pub(crate) async fn page(_: &Call<'_>) -> Result<Reply<Raw<Html>>, Error> {
     Ok(Reply::raw(Body::from(PAGE)).with(POLICY, &PAGE_POLICY).with(header::CACHE_CONTROL, "no-cache"))
 }
 
-fn lines() -> impl Iterator<Item = &'static Line> {
-    current::LINES.iter().chain(classic::LINES)
-}
-
-fn body_links() -> impl Iterator<Item = &'static (&'static str, &'static str, &'static str)> {
-    current::BODY_LINKS.iter().chain(classic::BODY_LINKS)
-}
-
-fn document_of_all() -> Value {
+pub(crate) fn document(routes: &[Route]) -> Value {
     let settings = SchemaSettings::draft2020_12().for_serialize().with(|settings| settings.definitions_path = "/components/schemas".into());
     let mut generator = settings.into_generator();
     let mut paths: Map<String, Value> = Map::new();
-    for route in ROUTES {
-        let described = operation::operation(route, &mut generator);
+    for route in routes {
+        let described = operation::operation(route, routes, &mut generator);
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
         if let Some(path) = path.as_object_mut() {
             path.insert(route.verb.word().to_lowercase(), described);
@@ -116,7 +99,11 @@ fn document_of_all() -> Value {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::*;
+    use super::{
+        operation::{body_links, lines},
+        *,
+    };
+    use crate::router::ROUTES;
 
     #[test]
     fn each_route_has_exactly_one_entry() {
@@ -129,7 +116,7 @@ mod tests {
 
     #[test]
     fn schemas_parse_and_references_resolve() {
-        let document = document_of_all();
+        let document = document(ROUTES);
         let mut names = BTreeSet::new();
         references(&document, &mut names);
         for name in &names {
@@ -155,7 +142,7 @@ mod tests {
 
     #[test]
     fn links_name_existing_routes_and_fields() {
-        let document = document_of_all();
+        let document = document(ROUTES);
         for (from, to, field) in body_links() {
             let at = |route: &str| {
                 let (verb, path) = route.split_once(' ').unwrap();

@@ -4,9 +4,8 @@ use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 
 use super::{
-    body_links,
+    classic, current,
     line::{Body, Line},
-    lines,
 };
 use crate::{
     error::ErrorResponse,
@@ -16,13 +15,21 @@ use crate::{
             fields::{Kind, Note},
         },
         reply::{Content, Declared},
-        router::{Form, ROUTES, Route, Verb},
+        route::{Form, Route, Verb},
         version,
     },
 };
 
+pub(super) fn lines() -> impl Iterator<Item = &'static Line> {
+    current::LINES.iter().chain(classic::LINES)
+}
+
+pub(super) fn body_links() -> impl Iterator<Item = &'static (&'static str, &'static str, &'static str)> {
+    current::BODY_LINKS.iter().chain(classic::BODY_LINKS)
+}
+
 /// Returns the operation object of a route. `generator` collects the schemas that it refers to.
-pub(super) fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
+pub(super) fn operation(route: &Route, routes: &[Route], generator: &mut SchemaGenerator) -> Value {
     let name = name(route);
     let mut operation = Map::new();
     operation.insert("operationId".to_owned(), json!(id(&name)));
@@ -33,7 +40,7 @@ pub(super) fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value
     if let Some(body) = body(line) {
         operation.insert("requestBody".to_owned(), body);
     }
-    operation.insert("responses".to_owned(), responses(route, generator));
+    operation.insert("responses".to_owned(), responses(route, routes, generator));
     if matches!(route.form, Form::Public | Form::PublicVersioned) {
         operation.insert("security".to_owned(), json!([]));
     }
@@ -178,7 +185,7 @@ fn field(note: &Note) -> Value {
     }
 }
 
-fn responses(route: &Route, generator: &mut SchemaGenerator) -> Value {
+fn responses(route: &Route, routes: &[Route], generator: &mut SchemaGenerator) -> Value {
     let mut declared = (route.responses)();
     declared.sort_by_key(|one| one.status);
     let mut responses = Map::new();
@@ -187,7 +194,7 @@ fn responses(route: &Route, generator: &mut SchemaGenerator) -> Value {
             responses.insert(first.status.to_string(), response(same_status, generator));
         }
     }
-    let links = links(route);
+    let links = links(route, routes);
     for status in ["201", "202"] {
         if let Some(response) = responses.get_mut(status).filter(|_| !links.is_empty()).and_then(Value::as_object_mut) {
             response.insert("links".to_owned(), Value::Object(links.clone()));
@@ -221,13 +228,13 @@ fn response(alternatives: &[Declared], generator: &mut SchemaGenerator) -> Value
 }
 
 /// Returns the links from a response's uuid to the routes below its path and to the bodies that take it.
-fn links(route: &Route) -> Map<String, Value> {
+fn links(route: &Route, routes: &[Route]) -> Map<String, Value> {
     let mut links = Map::new();
     if route.verb != Verb::Post || route.path.contains('{') {
         return links;
     }
     let below = format!("{}/{{", route.path);
-    for other in ROUTES.iter().filter(|other| other.path.starts_with(&below)) {
+    for other in routes.iter().filter(|other| other.path.starts_with(&below)) {
         let (Some(first), None) = (names(other.path).next(), names(other.path).nth(1)) else { continue };
         // Certificates are addressed by cluster and quotas by project, so their responses have no uuid to follow.
         if route.path.ends_with(&format!("{first}s")) {
@@ -245,6 +252,7 @@ fn links(route: &Route) -> Map<String, Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::router::ROUTES;
 
     #[test]
     fn operation_ids_are_unique_identifiers() {
@@ -256,7 +264,8 @@ mod tests {
 
     #[test]
     fn responses_are_selected_by_status() {
-        let of = |wanted: &str| responses(ROUTES.iter().find(|route| name(route) == wanted).unwrap(), &mut SchemaGenerator::default());
+        let of =
+            |wanted: &str| responses(ROUTES.iter().find(|route| name(route) == wanted).unwrap(), ROUTES, &mut SchemaGenerator::default());
         let body = |name: &str| json!({ "$ref": format!("#/$defs/{name}") });
         let update = of("PATCH /v1/clusters/{cluster}");
         assert_eq!(update.as_object().unwrap().keys().collect::<Vec<_>>(), ["200", "202", "default"]);

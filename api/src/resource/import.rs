@@ -48,7 +48,7 @@ pub(crate) enum Imported {
 
 impl Imported {
     fn reply(&self, call: &Call<'_>) -> Result<Reply<Imported>, Error> {
-        if call.options.dry_run { dry_run::listed(self) } else { Reply::json(self) }
+        if call.options.dry_run { dry_run::reply(self) } else { Reply::json(self) }
     }
 }
 

@@ -1,7 +1,7 @@
 //! `/v1/clusters/{cluster}/snapshots`: the [snapshots](model::snapshot) of a cluster's etcd. Not part of Magnum's API.
 
 use model::{
-    Class, Command, View,
+    Command, View,
     cluster::{Cluster, query},
     command::{SnapshotCreate, SnapshotDelete},
     id::SnapshotId,
@@ -15,7 +15,7 @@ use crate::{
     error::Error,
     resource::{
         accepted::{Accepted, AcceptedResponse},
-        cluster::{driver, operations::allow},
+        cluster::{admission, driver},
     },
     rest::{
         call::{Call, ident, require_one},
@@ -64,13 +64,6 @@ impl From<Snapshot> for SnapshotResponse {
     }
 }
 
-/// # Errors
-/// 409 unless the operator has configured a store.
-pub(crate) fn require_store(call: &Call<'_>) -> Result<(), Error> {
-    let reason = "this cloud has no store for snapshots; an operator must set drivers.openstack.snapshot_store";
-    if call.app.settings.snapshots { Ok(()) } else { Err(Error::class(Class::Conflict, reason)) }
-}
-
 /// Returns the snapshot with this ID, or 404.
 pub(crate) fn find(view: &dyn View, cluster: &Cluster, id: &str) -> Result<Snapshot, Error> {
     let found = id.parse().ok().map(|id| snapshot::by_id(view, cluster.id, id)).transpose()?.flatten();
@@ -79,7 +72,7 @@ pub(crate) fn find(view: &dyn View, cluster: &Cluster, id: &str) -> Result<Snaps
 
 fn cluster(call: &Call<'_>, view: &dyn View, rule: &str) -> Result<Cluster, Error> {
     let cluster = require_one(query::find(view, ident(call.param(0)), call.own_scope())?, "cluster", call.param(0))?;
-    allow(call, rule, &cluster).map(|()| cluster)
+    call.allow_cluster(rule, &cluster).map(|()| cluster)
 }
 
 /// `GET /v1/clusters/{cluster}/snapshots`
@@ -102,7 +95,7 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Accepted, Error> {
     call.allow_any("snapshot:create")?;
     call.no_body()?;
     let cluster = cluster(call, &*call.read_newest().await?.view, "snapshot:create")?;
-    driver::require_maintenance(call, &cluster.driver, "take snapshots").and_then(|()| require_store(call))?;
+    driver::require_maintenance(call, &cluster.driver, "take snapshots").and_then(|()| admission::require_snapshot_store(call))?;
     let command = SnapshotCreate { cluster: cluster.id, snapshot: SnapshotId::new(call.uuid()), trigger: Trigger::Manual.into() };
     let applied = call.write(Command::SnapshotCreate(command)).await?;
     Ok(Reply::json(&AcceptedResponse { uuid: applied.object() })?.replayed(applied.replayed))

@@ -9,7 +9,7 @@ use crate::{
     error::Error,
     rest::{
         memory::{Charge, estimate},
-        router::Form,
+        route::Form,
     },
     settings::Settings,
 };

@@ -10,12 +10,13 @@ use http::HeaderMap;
 use input::percent::encoded;
 use model::{
     Actor, Class, Command, Done, IdempotencyKey, Outcome,
+    cluster::Cluster,
     idempotency::IdempotencyRecord,
     lookup::{Found, Ident},
     record::{self, Record},
     scope::Scope,
 };
-use openstack::Secret;
+use openstack_client::Secret;
 use raft::{Consistency, Reading, Write};
 use tokio::time::Instant;
 use traces::{Kind, Span};
@@ -25,6 +26,7 @@ use crate::{
     app::Shared,
     auth::{Caller, Target, policy},
     error::Error,
+    lookup::Requester,
     rest::{
         headers::{RequestOptions, Revisions},
         memory::{Charge, estimate},
@@ -114,6 +116,15 @@ impl Applied {
 }
 
 impl Call<'_> {
+    /// Checks `rule` on a cluster.
+    pub(crate) fn allow_cluster(&self, rule: &str, cluster: &Cluster) -> Result<(), Error> {
+        self.allow_to(rule, (&cluster.project_id, &cluster.user_id), cluster.id.uuid(), &cluster.wanted.name)
+    }
+
+    pub(crate) fn requester(&self) -> Requester<'_> {
+        (&self.token, &self.id, self.deadline)
+    }
+
     /// Fails with 403 unless `rule` allows the caller to act in its own project.
     pub(crate) fn allow(&self, rule: &str) -> Result<(), Error> {
         self.allow_on(rule, &Target::own(&self.caller))

@@ -11,10 +11,7 @@ use model::{
     version::Coverage,
 };
 
-use super::{
-    call::{Call, ident, require_one},
-    request::unknown,
-};
+use super::call::{Call, ident, require_one};
 use crate::{auth::Identity, error::Error};
 
 /// The calls of the cluster autoscaler and of Magnum's auto-healer.
@@ -76,5 +73,5 @@ async fn revalidate(call: &Call<'_>) -> Result<(), Error> {
     }
     keystone.forget(call.token.expose());
     let caller = keystone.caller(call.token.expose()).await.map_err(|_| Error::busy("the identity service is unavailable; retry later"))?;
-    caller.map(drop).ok_or_else(unknown)
+    caller.map(drop).ok_or_else(Error::unknown_caller)
 }

@@ -8,14 +8,10 @@ use http::HeaderName;
 use model::{Command, Done, DryRun, Entry, Proposal, View};
 use prost::Message as _;
 use raft::Reading;
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::{
     error::Error,
-    resource::cluster::plan::{PlanResponse, Preview},
-    resource::operation::current::{self as operation, OperationResponse},
-    resource::operation::times::Moment,
     rest::{call::Call, reply::Reply},
 };
 
@@ -46,29 +42,7 @@ pub(crate) fn preview<'v>(call: &Call<'_>, view: &'v dyn View, reading: &Reading
     Ok((applied.outcome.into_result()?, state))
 }
 
-#[derive(Serialize, JsonSchema)]
-pub(crate) struct Planned<'a> {
-    dry_run: bool,
-    /// The cluster that would result, in the format of this API.
-    // Untyped, because released documents declare it so and the two APIs show different fields.
-    cluster: serde_json::Value,
-    /// The operation that would start; null if the request only updates the record.
-    operation: Option<OperationResponse<'a>>,
-    /// Null unless an operation would start at once, and the driver can predict it.
-    plan: Option<PlanResponse>,
-}
-
-/// Builds the response to a dry run on one cluster.
-pub(crate) async fn answer(call: &Call<'_>, cluster: impl Serialize, preview: &Preview) -> Result<Reply<Planned<'static>>, Error> {
-    let cluster = serde_json::to_value(cluster).map_err(Error::internal)?;
-    let plan = preview.plan(call).await?;
-    let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await?;
-    let now = Moment::now(&call.app.handle);
-    let operation = preview.operation.as_ref().map(|planned| operation::to_response(&*reading.view, planned, now)).transpose()?;
-    Ok(Reply::json(&Planned { dry_run: true, cluster, operation, plan })?.with(DRY_RUN, "true"))
-}
-
-/// Builds the response to a dry run on several clusters.
-pub(crate) fn listed<T: Serialize>(body: &T) -> Result<Reply<T>, Error> {
+/// Builds the response to a dry run.
+pub(crate) fn reply<T: Serialize>(body: &T) -> Result<Reply<T>, Error> {
     Ok(Reply::json(body)?.with(DRY_RUN, "true"))
 }

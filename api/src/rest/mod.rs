@@ -1,6 +1,6 @@
 //! HTTP plumbing shared by all resources: routing, request limits, body decoding, pagination and responses.
 //!
-//! The resources build on these modules, and `router` maps paths to their handlers.
+//! The resources build on these modules.
 
 pub(crate) mod body;
 pub(crate) mod call;
@@ -18,7 +18,7 @@ pub(crate) mod patch;
 pub(crate) mod query;
 pub(crate) mod reply;
 pub(crate) mod request;
-pub(crate) mod router;
+pub(crate) mod route;
 pub(crate) mod scan;
 pub(crate) mod time;
 pub(crate) mod version;

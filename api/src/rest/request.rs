@@ -6,18 +6,15 @@
 
 use std::sync::Arc;
 
-use axum::{
-    body::{Body, HttpBody},
-    extract::State,
-};
+use axum::body::{Body, HttpBody};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header, request::Parts};
-use openstack::Secret;
+use openstack_client::Secret;
 use tokio::time::Instant;
 use traces::{Kind, Span};
 use uuid::Uuid;
 
 use crate::{
-    app::{App, Shared},
+    app::Shared,
     auth::Caller,
     error::Error,
     metrics,
@@ -31,7 +28,7 @@ use crate::{
         memory::{Charge, Holder, estimate},
         query,
         reply::UntypedReply,
-        router::{Form, Matched, TABLE},
+        route::{Form, Matched},
         version::{self, Version},
     },
 };
@@ -70,14 +67,12 @@ fn global_id(headers: &HeaderMap) -> String {
 }
 
 /// Handles every request.
-pub(crate) async fn answer(State(app): State<App>, request: Request<Body>) -> Response<Body> {
-    let app = app.shared();
+pub(crate) async fn answer(app: Arc<Shared>, matched: Result<Matched, Error>, request: Request<Body>) -> Response<Body> {
     let started = Instant::now();
     let (parts, body) = request.into_parts();
     let seen = ReadStamp::default();
     let global_id = global_id(&parts.headers);
     let mut stamp = Stamp::None;
-    let matched = TABLE.find(&parts.method, parts.uri.path());
     let route = matched.as_ref().map_or("none", |matched| matched.route.path);
     let (uuid, span) = start_span(&app, &parts, matched.as_ref().ok());
     let id = format!("req-{uuid}");
@@ -261,7 +256,7 @@ async fn admit(app: &Shared, parts: &Parts, matched: &Result<Matched, Error>) ->
     let asked = app.identity.caller(token).await;
     span.end_with(&asked.as_ref().map_err(|_| "the identity service is unavailable"));
     let asked = asked.map_err(|_| Error::busy("the identity service is unavailable; retry later"))?;
-    let caller = asked.ok_or_else(unknown)?;
+    let caller = asked.ok_or_else(Error::unknown_caller)?;
     let admin = app.policy.admin(&caller);
     if !admin {
         counted.map_err(rate_limited)?;
@@ -273,12 +268,8 @@ async fn admit(app: &Shared, parts: &Parts, matched: &Result<Matched, Error>) ->
 /// Returns the request's single token. Headers in which the client claims an identity are ignored.
 fn token(headers: &HeaderMap) -> Result<&str, Error> {
     let mut tokens = headers.get_all(TOKEN).iter();
-    let (Some(token), None) = (tokens.next(), tokens.next()) else { return Err(unknown()) };
-    token.to_str().map_err(|_| unknown())
-}
-
-pub(super) fn unknown() -> Error {
-    Error::unauthenticated("The request you have made requires authentication.")
+    let (Some(token), None) = (tokens.next(), tokens.next()) else { return Err(Error::unknown_caller()) };
+    token.to_str().map_err(|_| Error::unknown_caller())
 }
 
 /// Fails with 406 if the route returns JSON and the client does not accept it.

@@ -3,14 +3,13 @@
 //! A request without the header gets the oldest version, not the latest. Bays and baymodels are served at every version, although Magnum
 //! removed them in 1.11; from 1.2 on, bay requests are asynchronous.
 
-use std::fmt;
-
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
 use crate::error::Error;
 
 /// A version 1.x.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("1.{}", self.0)]
 pub(crate) struct Version(pub(crate) u8);
 
 /// The oldest version, and the default.
@@ -45,12 +44,6 @@ const HEADER_MAX: HeaderName = HeaderName::from_static("openstack-api-maximum-ve
 
 /// The accepted service type names.
 const NAMES: [&str; 3] = ["container-infra", "container-infrastructure", "container-infrastructure-management"];
-
-impl fmt::Display for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "1.{}", self.0)
-    }
-}
 
 impl Version {
     /// Returns the requested version.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::{Identity, Keystone, KeystoneSettings};
-use openstack::{Credentials, HttpTransport, Limits, Scope, Secret, Session, User};
+use openstack_client::{Credentials, HttpTransport, Limits, Scope, Secret, Session, User};
 use raft::platform::OsWallClock;
 use testkit::backend::{Backend, cloud};
 

@@ -149,7 +149,7 @@ fn legacy_terms_appear_only_in_allowed_files() {
             let classic = words.any(|word| matches!(word, "bay" | "bays" | "baymodel" | "baymodels"));
             // Policy rules have both old and new names.
             let rules = path.parent().is_some_and(|directory| directory.ends_with("auth/policy"));
-            if classic && !rules && !["classic.rs", "classic.js", "router.rs", "version.rs"].contains(&name) {
+            if classic && !rules && !["classic.rs", "classic.js", "route.rs", "router.rs", "version.rs"].contains(&name) {
                 wrong.push(path.display().to_string());
             }
         }

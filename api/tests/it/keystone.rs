@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use api::{Identity, Keystone, KeystoneSettings};
 use http::Method;
-use openstack::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, Target, User};
+use openstack_client::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, Target, User};
 use raft::platform::{OsRandom, OsWallClock, RandomSource};
 use serde_json::{Value, json};
 

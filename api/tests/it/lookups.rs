@@ -3,12 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use api::{Identity, Keystone, KeystoneSettings, LookupService, LookupSettings, Lookups};
-use openstack::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, User};
+use openstack_client::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, User};
 use raft::platform::OsWallClock;
 use serde_json::{Value, json};
 use testkit::backend::{
-    Backend,
-    cloud::{self as fake, Cloud as FakeCloud, Endpoint, Fault, Service},
+    Backend, cloud as fake,
+    cloud::{Cloud as FakeCloud, Endpoint, Fault, Service},
 };
 
 use crate::{

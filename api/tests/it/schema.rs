@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 static DOCUMENT: OnceLock<Value> = OnceLock::new();
 
 /// Stores the document. All servers have the same one, so the first wins.
-pub(crate) fn keep(document: Value) {
-    DOCUMENT.get_or_init(|| document);
+pub(crate) fn keep(document: &[u8]) {
+    DOCUMENT.get_or_init(|| serde_json::from_slice(document).unwrap());
 }
 
 /// Returns a response's schema violations. For an undocumented path or method, the response must be an error.

@@ -174,7 +174,7 @@ impl Server {
             body_timeout: Duration::from_millis(300),
             container_timeout: Duration::from_secs(5),
             keyring: Some(keyring()),
-            catalog: drivers::registry::CATALOG,
+            catalog: drivers::CATALOG,
             ..Settings::default()
         };
         set(&mut settings);
@@ -182,13 +182,13 @@ impl Server {
         let server = Self { router: api::router(app.clone()), app, handle, _member: member };
         let document = Request::get("/openapi.json").header("host", "test:9511").body(Body::empty()).unwrap();
         let document = server.raw(document).await.into_body().collect().await.unwrap().to_bytes();
-        schema::keep(serde_json::from_slice(&document).unwrap());
+        schema::keep(&document);
         server
     }
 
     /// Builds a second API on the same Raft handle, as another member would have it.
     pub(crate) fn beside(&self, set: impl FnOnce(&mut Settings)) -> Router {
-        let mut settings = Settings { request_timeout: Duration::from_secs(5), catalog: drivers::registry::CATALOG, ..Settings::default() };
+        let mut settings = Settings { request_timeout: Duration::from_secs(5), catalog: drivers::CATALOG, ..Settings::default() };
         set(&mut settings);
         api::router(App::new(self.handle.clone(), tokens(), Policy::default(), settings))
     }

@@ -110,4 +110,4 @@ impl model::driver::Capabilities for GroupDriver {
     }
 }
 
-pub(crate) const CATALOG: &[&dyn model::driver::Capabilities] = &[&drivers::local::LocalCapabilities, &GroupDriver];
+pub(crate) const CATALOG: &[&dyn model::driver::Capabilities] = &[&drivers_local::LocalCapabilities, &GroupDriver];

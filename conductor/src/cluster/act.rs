@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drivers::{DesiredCluster, Error, Mark, Phase, Progress, Provisioned};
+use drivers_core::{DesiredCluster, Error, Mark, Phase, Progress, Provisioned};
 use model::operation::Kind;
 
 use crate::{
@@ -45,33 +45,27 @@ async fn provision(shared: &Shared, (kind, job): (Kind, &Job), mark: &Mark, desi
     let provisioner = shared.registry.provisioner(desired)?;
     if matches!(kind, Kind::ClusterCreate | Kind::ClusterRotate) && !deposit::store_keys(shared, desired.id).await? {
         // Storing the keys counts as this call, so that the provisioner's call gets its full time limit.
-        return Ok(to_effect(SOON));
+        return Ok(Effect::from(SOON));
     }
+    let credentials = || provisioner.credentials().ok_or_else(|| desired.unsupported("replace credentials"));
     match kind {
         Kind::ClusterCreate => provisioned_effect(provisioner.create(mark, desired).await?),
         Kind::ClusterDelete => match provisioner.delete(mark, desired).await? {
             Progress::Done(()) if !snapshots::are_deleted(shared, desired.id).await? => {
-                Ok(to_effect(Progress::Working { poll_after: Duration::from_secs(1) }))
+                Ok(Effect::from(Progress::Working { poll_after: Duration::from_secs(1) }))
             }
-            Progress::Done(()) if !deposit::delete_keys(shared, desired.id).await? => Ok(to_effect(SOON)),
+            Progress::Done(()) if !deposit::delete_keys(shared, desired.id).await? => Ok(Effect::from(SOON)),
             Progress::Done(()) => Ok(Effect { reason: provisioner.kept(mark.operation, desired).await, ..Effect::default() }),
-            progress => Ok(to_effect(progress)),
+            progress => Ok(Effect::from(progress)),
         },
-        Kind::ClusterCredentials if desired.trust.is_some() => Ok(to_effect(provisioner.install_trust(mark, desired).await?)),
+        Kind::ClusterCredentials if desired.trust.is_some() => Ok(Effect::from(credentials()?.install_trust(mark, desired).await?)),
         // CAs left behind by a failed rotation are excluded.
         Kind::ClusterCredentials => {
             let kept = DesiredCluster { authorities: desired.authorities.in_use(), ..desired.clone() };
-            Ok(to_effect(provisioner.rotate(mark, &kept, job.credentials).await?))
+            Ok(Effect::from(credentials()?.rotate(mark, &kept, job.credentials).await?))
         }
-        Kind::ClusterRotate => Ok(to_effect(provisioner.rotate(mark, desired, job.credentials).await?)),
+        Kind::ClusterRotate => Ok(Effect::from(credentials()?.rotate(mark, desired, job.credentials).await?)),
         other => Err(Error::Refused(format!("{} has no such step", other.word()))),
-    }
-}
-
-fn to_effect(progress: Progress<()>) -> Effect {
-    match progress {
-        Progress::Done(()) => Effect::default(),
-        Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
     }
 }
 

@@ -6,7 +6,7 @@
 //!
 //! Secrets are deleted only with the cluster, by name, so neither a late entry nor a restored backup can refer to a deleted key.
 
-use drivers::{Error, KeyStore};
+use drivers_core::{Error, KeyStore};
 use model::{Command, cluster_secrets::Purpose, id::ClusterId, operation::Leftover};
 use secrets::Secret;
 

@@ -1,6 +1,6 @@
 //! The inputs of a step on a cluster.
 
-use drivers::Provisioned;
+use drivers_core::Provisioned;
 use model::{
     View, cluster,
     cluster_secrets::{self, ClusterSecrets, Trustor},

@@ -2,13 +2,11 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use drivers::{
-    DesiredCluster, Error, ObservedEngine, Provisioned, engine_id, limit, observed::ObservedNode, provision::Condition, registry::CATALOG,
-};
+use drivers_core::{DesiredCluster, Error, ObservedEngine, ObservedNode, Provisioned, engine_id, limit, provision::Condition};
 use model::{
     cluster::{Cluster, Health, Observed},
     command::Observation,
-    driver::{Setting, Subject},
+    driver::Setting,
     id::{ClusterId, NodeId, OperationId},
     node::Node,
     operation::Leftover,
@@ -73,7 +71,7 @@ pub(crate) async fn cluster(shared: &Shared, desired: &DesiredCluster) -> Result
 pub(crate) async fn nodes(shared: &Shared, desired: &DesiredCluster) -> Result<Option<Vec<Node>>, Error> {
     let call = async {
         let provisioner = shared.registry.provisioner(desired)?;
-        let Some(kept) = provisioner.nodes(desired).await? else { return Ok(None) };
+        let Some(kept) = provisioner.list_nodes(desired).await? else { return Ok(None) };
         let Some(provisioned) = provisioner.look(desired).await? else { return Ok(None) };
         let engine = shared.connect(desired, &provisioned).await?;
         let nodes = merge_readiness(kept, &engine.look().await?.nodes, engine.drains());
@@ -85,7 +83,7 @@ pub(crate) async fn nodes(shared: &Shared, desired: &DesiredCluster) -> Result<O
 async fn observe_cluster(shared: &Shared, desired: &DesiredCluster) -> Result<ObservedCluster, Error> {
     let provisioned = shared.registry.provisioner(desired)?.look(desired).await?;
     let provisioned = provisioned.ok_or_else(|| Error::Gone("the cluster's resources were not found in its backend".to_owned()))?;
-    if let drivers::Phase::Failed(reason) = &provisioned.phase {
+    if let drivers_core::Phase::Failed(reason) = &provisioned.phase {
         return Err(Error::Refused(reason.clone()));
     }
     observe_endpoint(shared, desired, &provisioned).await
@@ -97,9 +95,9 @@ pub(crate) async fn endpoint(shared: &Shared, desired: &DesiredCluster, provisio
 }
 
 async fn observe_endpoint(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisioned) -> Result<ObservedCluster, Error> {
-    let kept = shared.registry.provisioner(desired)?.nodes(desired).await?;
+    let kept = shared.registry.provisioner(desired)?.list_nodes(desired).await?;
     let engine = shared.connect(desired, provisioned).await?;
-    let seen = engine.look().await.map_err(|error| with_remedy(desired, provisioned, error))?;
+    let seen = engine.look().await.map_err(|error| with_remedy(shared, desired, provisioned, error))?;
     // The provisioner has just found the cluster on this member's engine.
     let backend_id = engine_id::join(&provisioned.backend_id, shared.registry.engine_id(&desired.driver).await?.as_deref());
     let mut records = to_records(desired.id, &Provisioned { backend_id, ..provisioned.clone() }, (seen, engine.drains()), kept);
@@ -117,10 +115,10 @@ pub(crate) fn add_condition(observed: &mut Observed, condition: Option<&Conditio
 }
 
 /// Adds the usual cause to the error of an API that has never responded: the members have no route to its address.
-fn with_remedy(desired: &DesiredCluster, provisioned: &Provisioned, error: Error) -> Error {
-    const LABEL: &str = "master_lb_floating_ip_enabled";
-    let subject = Subject { cluster: &desired.spec, template: &desired.template };
-    let has_label = CATALOG.iter().any(|driver| driver.name() == desired.driver && driver.honours(subject, Setting::Label(LABEL)));
+fn with_remedy(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisioned, error: Error) -> Error {
+    const LABEL: &str = labels::MASTER_LB_FLOATING_IP_ENABLED.name;
+    let subject = desired.subject();
+    let has_label = shared.registry.capabilities(&desired.driver).is_some_and(|driver| driver.honours(subject, Setting::Label(LABEL)));
     let Some(address) = provisioned.api_address.as_deref().filter(|_| has_label && desired.backend_id.is_none()) else { return error };
     let explain = |reason: String| {
         format!(
@@ -270,7 +268,7 @@ fn node_count_note(desired: &DesiredCluster, records: &ObservedCluster) -> Optio
 
 #[cfg(test)]
 mod tests {
-    use drivers::Phase;
+    use drivers_core::Phase;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Fails a step before it touches a node, if the provisioner knows that it could not finish ([`model::cluster::obstacle`]).
 
-use drivers::{DesiredCluster, Error};
+use drivers_core::{DesiredCluster, Error};
 use model::{
     cluster::obstacle::{self, Obstacle},
     operation::Operation,

@@ -3,7 +3,7 @@
 //! The log records which trustees may exist and they are found by name, so any later owner can continue. Secrets are decrypted for one call
 //! only.
 
-use drivers::{DesiredCluster, Error, Mark, Registry, Trust};
+use drivers_core::{DesiredCluster, Error, Mark, Registry, Trust};
 use model::cluster_secrets::{
     ClusterSecrets, Encrypted,
     trust::{PASSWORD, TOKEN, trustee},
@@ -23,7 +23,10 @@ pub(super) async fn delegate(shared: &Shared, job: &Job, mark: &Mark, desired: &
         decrypt_field(keyring, cluster_secrets, PASSWORD, &trustor.password)?,
     );
     let name = trustee(cluster_secrets.cluster, cluster_secrets.next_turn());
-    let own = shared.registry.provisioner(desired)?.trustor(mark, desired, text(&token)).await?;
+    let own = match shared.registry.provisioner(desired)?.credentials() {
+        Some(credentials) => credentials.trustor(mark, desired, text(&token)).await?,
+        None => None,
+    };
     let delegated = shared.registry.trusts()?.delegate(&name, text(&password), text(&token), own.as_ref()).await?;
     Ok(Effect { delegated: Some(delegated), ..Effect::default() })
 }

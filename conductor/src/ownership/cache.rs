@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use drivers::engine_id;
+use drivers_core::engine_id;
 use model::{
     Change, MemberId, View,
     cluster::{self, Cluster},
@@ -29,7 +29,7 @@ use crate::ownership::{
 };
 
 /// The label that names the zone of a cluster's nodes.
-const ZONE: &str = "availability_zone";
+const ZONE: &str = labels::AVAILABILITY_ZONE.name;
 
 /// If more than one in this many clusters has changed, one scan of all replaces the seeks for each.
 const SCAN_RATIO: usize = 8;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use drivers::{DesiredCluster, Phase, Provisioned};
+use drivers_core::{DesiredCluster, Phase, Provisioned};
 use model::{
     View,
     cluster::{self, Cluster, Status},

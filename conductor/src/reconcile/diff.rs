@@ -1,6 +1,6 @@
 //! Compares a poll with the cluster's records.
 
-use drivers::{ObservedContainer, ObservedNode, ObservedWorkload};
+use drivers_core::{ObservedContainer, ObservedNode, ObservedWorkload};
 use model::{
     Page,
     cluster::{self, Cluster, Health, brake},

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drivers::Provisioned;
+use drivers_core::{Progress, Provisioned};
 use model::{
     command::{ContainerObservation, DelegatedTrust, WorkloadObservation},
     node::Node,
@@ -29,4 +29,13 @@ pub(crate) struct Effect {
     pub(crate) nodes: Option<Vec<Node>>,
     /// The trust that was created for the cluster.
     pub(crate) delegated: Option<DelegatedTrust>,
+}
+
+impl From<Progress<()>> for Effect {
+    fn from(progress: Progress<()>) -> Self {
+        match progress {
+            Progress::Done(()) => Self::default(),
+            Progress::Working { poll_after } => Self { again: Some(poll_after), ..Self::default() },
+        }
+    }
 }

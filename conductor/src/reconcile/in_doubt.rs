@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use drivers::limit;
+use drivers_core::limit;
 use model::operation::{Kind, Operation, Step, StepOutcome};
 
 /// Added to every wait, so that it ends strictly after the last possible effect.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drivers::limit;
+use drivers_core::limit;
 use model::{
     node::Node,
     operation::{Kind, Operation, Pick, State, Step, StepOutcome},

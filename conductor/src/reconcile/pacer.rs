@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drivers::{DesiredCluster, Error, Pending};
+use drivers_core::{DesiredCluster, Error, Pending};
 use model::{
     command::{Command, StepBegin},
     operation::Kind,

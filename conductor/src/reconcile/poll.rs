@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use drivers::{
+use drivers_core::{
     DesiredCluster, Engine, Error, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload, Provisioned, provision::Condition,
 };
 use model::{cluster::Health, id::ClusterId};
@@ -142,7 +142,7 @@ const fn has_response<T>(listing: &Listing<T>) -> bool {
 
 /// Limits a read, in case its driver misses its own timeout.
 async fn bounded<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    let bound = drivers::limit::LOOK + Duration::from_secs(1);
+    let bound = drivers_core::limit::LOOK + Duration::from_secs(1);
     timeout(bound, call).await.map_err(|_| observe::timed_out(bound))?
 }
 
@@ -180,13 +180,16 @@ async fn connect(
 /// Lists the provisioner's nodes. On failure it returns `None`, and the recorded nodes are used.
 async fn provisioner_nodes(shared: &Shared, cluster_view: &ClusterView) -> Option<Vec<ObservedNode>> {
     let provisioner = shared.registry.provisioner(&cluster_view.desired).ok()?;
-    let nodes = bounded(provisioner.nodes(&cluster_view.desired)).await;
+    let nodes = bounded(provisioner.list_nodes(&cluster_view.desired)).await;
     nodes.inspect_err(|error| tracing::debug!(cluster = %cluster_view.cluster.id, %error, "failed to list the nodes")).ok()?
 }
 
 /// Asks the provisioner whether it can replace a master of this cluster.
 pub(crate) async fn replaces_masters(shared: &Shared, cluster_view: &ClusterView) -> Result<bool, Error> {
-    let asked = async { shared.registry.provisioner(&cluster_view.desired)?.replaces_masters(&cluster_view.desired).await };
+    let desired = &cluster_view.desired;
+    let asked = async {
+        if let Some(nodes) = shared.registry.provisioner(desired)?.nodes() { nodes.replaces_masters(desired).await } else { Ok(false) }
+    };
     bounded(asked).await
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use drivers::DesiredCluster;
+use drivers_core::DesiredCluster;
 use tokio::time::Instant;
 
 use super::{cluster_view::Scope, poll::PollResult};
@@ -46,9 +46,8 @@ impl Repairer {
         epoch: u64,
         seen: &PollResult,
     ) -> Result<bool, TaskError> {
-        let Some(provisioner) = shared.registry.provisioner(desired).ok().filter(|provisioner| provisioner.repairs()) else {
-            return Ok(false);
-        };
+        let provisioner = shared.registry.provisioner(desired).ok();
+        let Some(upkeep) = provisioner.as_ref().and_then(|provisioner| provisioner.upkeep()) else { return Ok(false) };
         let Some(hold) = shared.lease.hold(epoch) else { return Ok(false) };
         let is_due = seen.condition.as_ref().is_some_and(|condition| condition.is_due);
         if !self.take_turn(Instant::now(), seen.healthy(), || shared.rng.number()) && !is_due {
@@ -62,7 +61,7 @@ impl Repairer {
         let Some(desired) = whole.as_ref().map(|whole| &whole.desired) else { return Ok(false) };
         drop(view);
         let caller = shared.caller(desired.id, epoch, "repair");
-        match Box::pin(shared.lease.guard(hold, caller.makes(provisioner.repair(epoch, desired)))).await {
+        match Box::pin(shared.lease.guard(hold, caller.makes(upkeep.repair(epoch, desired)))).await {
             Ok(Ok(results)) => {
                 results.iter().for_each(|result| tracing::warn!(cluster = %desired.id, result, "checked the cloud for drift"))
             }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drivers::Error;
+use drivers_core::Error;
 use model::operation::Kind;
 use raft::platform::RandomSource;
 

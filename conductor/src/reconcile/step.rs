@@ -9,7 +9,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::{Class, DesiredCluster, Engine, Error, Mark, Provisioned, limit};
+use drivers_core::{Class, DesiredCluster, Engine, Error, Mark, Provisioned, limit};
 use model::{
     command::{Command, Observation, StepBegin, StepEnd},
     container::Container,

@@ -8,7 +8,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use drivers::{Engine, Error, Mark, ObservedContainer, ObservedWorkload};
+use drivers_core::{Engine, Error, Mark, ObservedContainer, ObservedWorkload};
 use model::{
     cluster::Cluster,
     container::{self, Container},

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use drivers::{Engine, Watch, limit};
+use drivers_core::{Engine, Watch, limit};
 use futures::StreamExt;
 use tokio::{
     sync::Notify,

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use drivers::About;
+use drivers_core::About;
 use futures::FutureExt;
 use model::{
     cluster::brake::{self, Action},
@@ -506,7 +506,7 @@ impl Worker {
     }
 
     /// Prepares the call for an operation. Fails if the engine cannot be connected.
-    async fn act(&self, cluster_view: &ClusterView, operation: &Operation) -> Result<Act, drivers::Error> {
+    async fn act(&self, cluster_view: &ClusterView, operation: &Operation) -> Result<Act, drivers_core::Error> {
         let container = operation.container.and_then(|container| cluster_view.containers.get(&container));
         let workload = operation.workload.and_then(|workload| cluster_view.workloads.get(&workload));
         Ok(match (container, workload) {
@@ -526,7 +526,7 @@ impl Worker {
     }
 
     /// Backs off, or fails the operation, when its backend cannot be reached.
-    async fn on_unreachable(&mut self, operation: &Operation, error: &drivers::Error) -> Result<(), TaskError> {
+    async fn on_unreachable(&mut self, operation: &Operation, error: &drivers_core::Error) -> Result<(), TaskError> {
         let times = self.pauses.get(&operation.id).map_or(0, |(_, times)| *times);
         let pause = retry::pause(times + 1, error.retry_after(), &*self.shared.rng);
         // This error is not recorded, so the deadline's own reason would lack it.

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use drivers::About;
+use drivers_core::About;
 use model::{
     id::{ClusterId, OperationId},
     peer::{Output, Owned},

@@ -7,7 +7,7 @@ mod slots;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use drivers::{DesiredCluster, Error, Provisioner};
+use drivers_core::{DesiredCluster, Error, Snapshots};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use model::{
     Command, cluster,
@@ -33,14 +33,14 @@ const DELETION_PAUSE: Duration = Duration::from_secs(60);
 /// Runs forever.
 pub(crate) async fn run(shared: Arc<Shared>) {
     // A member without a store still fails the requests that others have accepted.
-    if shared.registry.provisioners().any(|(name, _)| name == drivers::native::NAME) || has_store(&shared) {
+    if shared.registry.provisioners().any(|(_, provisioner)| provisioner.snapshots().is_some()) {
         tokio::join!(work(&shared), schedule(&shared));
     }
     std::future::pending().await
 }
 
 fn has_store(shared: &Shared) -> bool {
-    shared.registry.provisioners().any(|(_, provisioner)| provisioner.takes_snapshots())
+    shared.registry.provisioners().any(|(_, provisioner)| provisioner.snapshots().is_some_and(Snapshots::has_store))
 }
 
 /// Requests a snapshot, unless it exists.
@@ -84,7 +84,10 @@ async fn work(shared: &Shared) {
             pauses.insert(cluster, Instant::now() + pause);
         }
         pauses.retain(|_, end| *end > Instant::now());
-        let mut waiting = own_unfinished(shared).await.unwrap_or_default();
+        let mut waiting = own_unfinished(shared)
+            .await
+            .inspect_err(|error| tracing::debug!(%error, "failed to list the unfinished snapshots"))
+            .unwrap_or_default();
         loop {
             waiting.retain(|(snapshot, ..)| !claims.contains_key(&snapshot.cluster) && !pauses.contains_key(&snapshot.cluster));
             let Some(index) = slots::next(claims.values(), waiting.iter().map(|(.., claim)| claim)) else { break };
@@ -152,25 +155,26 @@ async fn call(shared: &Shared, snapshot: &Snapshot) -> Result<Option<Contents>, 
     let view = read.await.map_err(|error| Error::Broken(error.to_string()))?;
     let desired = view.ok_or_else(|| Error::Gone("the cluster is gone".to_owned()))?.desired;
     let provisioner = shared.registry.provisioner(&desired)?;
+    let snapshots = provisioner.snapshots().ok_or_else(|| desired.unsupported("take snapshots"))?;
     match snapshot.state() {
-        State::Creating => take(shared, &*provisioner, &desired, snapshot).await.map(Some),
-        _ if snapshot.attempts == 0 || (snapshot.contents.is_none() && !provisioner.takes_snapshots()) => Ok(None),
-        _ => provisioner.delete_snapshot(&desired, snapshot).await.map(|()| None),
+        State::Creating => take(shared, snapshots, &desired, snapshot).await.map(Some),
+        _ if snapshot.attempts == 0 || (snapshot.contents.is_none() && !snapshots.has_store()) => Ok(None),
+        _ => snapshots.delete_snapshot(&desired, snapshot).await.map(|()| None),
     }
 }
 
 /// Makes one attempt within the project's quota. Failed attempts count against no quota, so their objects are deleted at once.
-async fn take(shared: &Shared, provisioner: &dyn Provisioner, desired: &DesiredCluster, snapshot: &Snapshot) -> Result<Contents, Error> {
+async fn take(shared: &Shared, snapshots: &dyn Snapshots, desired: &DesiredCluster, snapshot: &Snapshot) -> Result<Contents, Error> {
     let discard = async |attempts| {
         if attempts > 0
-            && let Err(error) = provisioner.delete_snapshot(desired, &Snapshot { attempts, ..snapshot.clone() }).await
+            && let Err(error) = snapshots.delete_snapshot(desired, &Snapshot { attempts, ..snapshot.clone() }).await
         {
             tracing::warn!(cluster = %desired.id, snapshot = %snapshot.id, %error, "a failed attempt stays in the store until its snapshot is deleted");
         }
     };
     discard(snapshot.attempts.saturating_sub(1)).await;
     quota::check(shared, snapshot, 1).await?;
-    let taken = match provisioner.take_snapshot(desired, snapshot).await {
+    let taken = match snapshots.take_snapshot(desired, snapshot).await {
         Ok(contents) => quota::check(shared, snapshot, contents.bytes).await.map(|()| contents),
         failed => failed,
     };

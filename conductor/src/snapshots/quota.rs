@@ -2,7 +2,7 @@
 //!
 //! The size of a snapshot is known only once it is stored, so the running attempts can exceed the quota for their duration.
 
-use drivers::Error;
+use drivers_core::Error;
 use model::{
     Page, Scope, cluster,
     snapshot::{self, Snapshot, Trigger},

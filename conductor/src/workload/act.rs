@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::{DesiredWorkload, Engine, Error, Execution, Mark, ObservedContainer, ObservedWorkload, Progress, WorkloadName};
+use drivers_core::{DesiredWorkload, Engine, Error, Execution, Mark, ObservedContainer, ObservedWorkload, Progress, WorkloadName};
 use futures::StreamExt;
 use model::{
     command::{ContainerObservation, WorkloadObservation},
@@ -86,10 +86,7 @@ pub(crate) async fn call_workload(
     let name = WorkloadName::from(&workload.spec);
     match operation.kind() {
         Kind::WorkloadDelete => {
-            return Ok(match engine.withdraw(mark, workload.id, &name).await? {
-                Progress::Done(()) => Effect::default(),
-                Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
-            });
+            return Ok(engine.withdraw(mark, workload.id, &name).await?.into());
         }
         Kind::WorkloadExecute => {
             let (container, command) = (operation.pod_container.as_deref(), operation.command.as_deref().unwrap_or_default());

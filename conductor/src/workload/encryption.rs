@@ -26,8 +26,8 @@ const PAGE: usize = 32;
 const BETWEEN_PAGES: Duration = Duration::from_millis(50);
 
 /// Returns the record with its confidential parts.
-pub(crate) async fn decrypted<H: Holder>(shared: &Shared, holder: &H) -> Result<H, drivers::Error> {
-    let failed = |error: &dyn std::fmt::Display| drivers::Error::Broken(format!("failed to decrypt the spec: {error}"));
+pub(crate) async fn decrypted<H: Holder>(shared: &Shared, holder: &H) -> Result<H, drivers_core::Error> {
+    let failed = |error: &dyn std::fmt::Display| drivers_core::Error::Broken(format!("failed to decrypt the spec: {error}"));
     let mut holder = holder.clone();
     if holder.spec().envelope().is_none() {
         return Ok(holder);

@@ -4,16 +4,18 @@
 
 use std::{
     collections::BTreeMap,
-    fmt,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use drivers::{
+use drivers_core::{
     Error,
     engine::{Session, SessionInput as Writer},
 };
-use futures::{StreamExt as _, stream, stream::BoxStream};
+use futures::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
 use model::peer::{
     Ended, Output,
     session::{SessionInput, SessionKey},
@@ -32,14 +34,9 @@ struct Input {
 }
 
 /// The open sessions. The members that relay them bound their number.
-#[derive(Default)]
+#[derive(Default, derive_more::Debug)]
+#[debug("Sessions(..)")]
 pub(crate) struct Sessions(Mutex<BTreeMap<SessionKey, Arc<tokio::sync::Mutex<Input>>>>);
-
-impl fmt::Debug for Sessions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sessions").finish_non_exhaustive()
-    }
-}
 
 /// Removes a session when its stream is dropped.
 struct Registration(Arc<Sessions>, SessionKey);

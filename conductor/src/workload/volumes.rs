@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use drivers::{DesiredCluster, DesiredContainer, Engine, Error, Mark, Progress};
+use drivers_core::{DesiredCluster, DesiredContainer, Engine, Error, Mark, Progress};
 use model::container::Container;
 
 use crate::{reconcile::effect::Effect, shared::Shared};
@@ -32,7 +32,8 @@ impl ContainerHost<'_> {
         }
         let machine = self.engine.home(&desired).await?;
         let provisioner = self.shared.registry.provisioner(self.cluster)?;
-        provisioner.attach_volumes(mark, self.cluster, &DesiredContainer { machine, ..desired }).await
+        let volumes = provisioner.volumes().ok_or_else(|| self.cluster.unsupported("attach Cinder volumes"))?;
+        volumes.attach_volumes(mark, self.cluster, &DesiredContainer { machine, ..desired }).await
     }
 
     /// Runs the [`ATTACH`] step.
@@ -49,9 +50,7 @@ impl ContainerHost<'_> {
     /// Runs the [`REMOVE`] step.
     pub(super) async fn remove(&self, mark: &Mark, container: &Container) -> Result<Effect, Error> {
         let provisioner = self.shared.registry.provisioner(self.cluster)?;
-        Ok(match provisioner.remove_volumes(mark, self.cluster, &DesiredContainer::from(container)).await? {
-            Progress::Done(()) => Effect::default(),
-            Progress::Working { poll_after } => Effect { again: Some(poll_after), ..Effect::default() },
-        })
+        let Some(volumes) = provisioner.volumes() else { return Ok(Effect::default()) };
+        Ok(volumes.remove_volumes(mark, self.cluster, &DesiredContainer::from(container)).await?.into())
     }
 }

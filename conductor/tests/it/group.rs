@@ -593,7 +593,7 @@ async fn deadline_survives_a_leader_change() {
 #[tokio::test(start_paused = true)]
 async fn new_owner_keeps_the_old_owners_backoff() {
     let mut group = Group::new().await;
-    let busy = drivers::Error::Busy { reason: "in maintenance".to_owned(), retry_after: Duration::from_secs(25) };
+    let busy = drivers_core::Error::Busy { reason: "in maintenance".to_owned(), retry_after: Duration::from_secs(25) };
     let (_, before, operation) = group.bay_with_fault(ScriptedFault::Fails(busy)).await;
     let asked = Instant::now();
     sleep(Duration::from_millis(100)).await;

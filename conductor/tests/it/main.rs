@@ -35,8 +35,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conductor::Settings;
-use drivers::Error;
-use fixture::Fixture;
+use drivers_core::Error;
 use futures::StreamExt;
 use model::{
     cluster::{Health, Status},
@@ -50,8 +49,10 @@ use model::{
     },
 };
 use prost::Message;
-use scripted::ScriptedFault;
 use tokio::time::{Instant, sleep};
+
+use fixture::Fixture;
+use scripted::ScriptedFault;
 
 fn soon() -> Instant {
     Instant::now() + Duration::from_secs(5)

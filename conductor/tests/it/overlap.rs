@@ -261,7 +261,7 @@ impl History {
         self.settle().await;
         let (cluster, nodes) = (self.rig.cluster(self.cluster).await.unwrap(), self.rig.outside.machines(self.cluster));
         assert_eq!(cluster.status(), Status::UpdateComplete, "{:?} after {:#?}", cluster.status_reason, self.log);
-        let wanted = |node: &drivers::ObservedNode| node.master || self.groups.contains_key(node.group.as_ref().unwrap());
+        let wanted = |node: &drivers_core::ObservedNode| node.master || self.groups.contains_key(node.group.as_ref().unwrap());
         assert!(nodes.iter().all(|node| wanted(node) && !self.named.contains(&node.name)), "{nodes:?} after {:#?}", self.log);
         let stored = self.stored_groups().await.into_iter().filter(|group| group.role != "master");
         let stored: BTreeMap<_, _> =

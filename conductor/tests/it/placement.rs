@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conductor::Settings;
-use drivers::engine_id;
+use drivers_core::engine_id;
 use model::{
     Command,
     cluster::{self, Cluster, Health},

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conductor::Settings;
-use drivers::{Engine, Error};
+use drivers_core::{Engine, Error};
 use model::{
     Command, View,
     cluster::{self, Health},
@@ -257,7 +257,7 @@ async fn container_from_after_the_backup_is_reported_and_kept() {
     assert!(new_epoch > last_index, "the old group may have used any epoch up to its last index");
     assert_eq!((rig.outside.containers().len(), strays(&rig).await.0), (2, vec![("container".to_owned(), bay)]));
 
-    let own = drivers::Mark { cluster: bay, epoch: new_epoch, operation: model::id::OperationId::default() };
+    let own = drivers_core::Mark { cluster: bay, epoch: new_epoch, operation: model::id::OperationId::default() };
     let id = ContainerId::new(rig.uuid());
     rig.outside.world(|world| world.create(&own, id, "late"));
     sleep(Duration::from_secs(120)).await;

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use conductor::Settings;
-use drivers::{Error, KeyStore};
+use drivers_core::{Error, KeyStore};
 use model::{
     Command,
     cluster::Status,
@@ -11,7 +11,7 @@ use model::{
     id::{ClusterId, OperationId},
     operation::{Kind, State, StepOutcome},
 };
-use openstack::{Credentials, HttpTransport, Limits, Secret, Session};
+use openstack_client::{Credentials, HttpTransport, Limits, Secret, Session};
 use tokio::time::{Instant, sleep};
 
 use crate::{fixture::Fixture, scripted::ScriptedFault};

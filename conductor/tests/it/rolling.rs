@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use drivers::Error;
+use drivers_core::Error;
 use model::{
     Command,
     cluster::Status,
@@ -259,16 +259,16 @@ async fn failed_node_of_an_undeletable_bay_causes_no_log_writes() {
 async fn grouped_nodes_pass_the_contract() {
     let outside = crate::scripted::ScriptedBackend::default();
     let registry = outside.registry();
-    let desired = drivers::DesiredCluster {
+    let desired = drivers_core::DesiredCluster {
         id: uuid::Uuid::from_u128(77).into(),
         coe: "swarm".to_owned(),
         driver: "racks".to_owned(),
         template: TemplateSpec { image_id: "first".to_owned(), ..TemplateSpec::default() },
-        ..drivers::DesiredCluster::default()
+        ..drivers_core::DesiredCluster::default()
     };
     tokio::time::pause();
-    drivers::contract::nodes(&registry, &desired, 1).await.unwrap();
-    drivers::contract::without_nodes(&registry, &drivers::DesiredCluster { driver: "local".to_owned(), ..desired }, 1).await.unwrap();
+    drivers_contract::nodes(&registry, &desired, 1).await.unwrap();
+    drivers_contract::without_nodes(&registry, &drivers_core::DesiredCluster { driver: "local".to_owned(), ..desired }, 1).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,10 +8,10 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use drivers::{
+use drivers_core::{
     About, Access, Caller, Connector, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Execution, Hint, LogOptions, Mark,
-    ObservedContainer, ObservedEngine, ObservedWorkload, Phase, Progress, Provisioned, Provisioner, Registry, TaggedResource, Trust, Watch,
-    WorkloadName, observed::ObservedNode,
+    ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload, Phase, Progress, Provisioned, Provisioner, Registry, Snapshots,
+    TaggedResource, Trust, Upkeep, Volumes, Watch, WorkloadName,
 };
 use futures::{
     FutureExt, StreamExt,
@@ -118,7 +118,7 @@ pub(crate) struct ScriptedBackend {
 
 impl ScriptedBackend {
     pub(crate) fn registry(&self) -> Registry {
-        let registry = self.world(|world| world.cloud.as_ref().map_or_else(Registry::new, |cloud| cloud.registry()));
+        let registry = self.world(|world| world.cloud.as_ref().map_or_else(|| Registry::new(drivers::CATALOG), |cloud| cloud.registry()));
         let mut registry = registry.with_provisioner("local", Arc::new(self.clone()));
         for profile in [fleet::INSTANT, fleet::RACKS, fleet::KUBERNETES] {
             registry = registry.with_provisioner(profile.driver, Arc::new(FleetProvisioner { backend: self.clone(), profile }));
@@ -374,27 +374,6 @@ impl Provisioner for ScriptedBackend {
     async fn engine_id(&self) -> Result<Option<String>, Error> {
         Ok(self.world(|world| world.engine_id.clone()))
     }
-    fn takes_snapshots(&self) -> bool {
-        true
-    }
-    async fn take_snapshot(&self, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<Contents, Error> {
-        self.world(|world| world.snapshots.push(snapshot.id));
-        if self.world(|world| world.slow_etcd.contains(&cluster.id)) {
-            std::future::pending::<()>().await;
-        }
-        Ok(Contents { bytes: 4 << 20, ..Contents::default() })
-    }
-    async fn delete_snapshot(&self, _: &DesiredCluster, snapshot: &Snapshot) -> Result<(), Error> {
-        self.world(|world| world.snapshots.retain(|id| *id != snapshot.id));
-        Ok(())
-    }
-    fn repairs(&self) -> bool {
-        self.world(|world| world.repairs.is_some())
-    }
-    async fn repair(&self, _: u64, _: &DesiredCluster) -> Result<Vec<String>, Error> {
-        self.world(|world| world.repairs = world.repairs.map(|count| count + 1));
-        Ok(Vec::new())
-    }
     async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
         let id = cluster.id;
         self.call("provision.look", 0, move |world| Ok(world.networks.get(&id).copied().map(found))).await
@@ -421,6 +400,58 @@ impl Provisioner for ScriptedBackend {
         })
         .await
     }
+    async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
+        self.call("provision.tagged", 0, |world| {
+            let networks = world.networks.iter().map(|(cluster, number)| (*cluster, "network", format!("network-{number}")));
+            let containers = world.containers.values().map(|seen| (seen.cluster, "container", seen.external_id.clone()));
+            Ok(networks.chain(containers).map(|(cluster, what, id)| TaggedResource { cluster, what, name: String::new(), id }).collect())
+        })
+        .await
+    }
+
+    fn snapshots(&self) -> Option<&dyn Snapshots> {
+        Some(self)
+    }
+
+    fn volumes(&self) -> Option<&dyn Volumes> {
+        Some(self)
+    }
+
+    fn upkeep(&self) -> Option<&dyn Upkeep> {
+        self.world(|world| world.repairs.is_some()).then_some(self)
+    }
+}
+
+#[async_trait]
+impl Snapshots for ScriptedBackend {
+    fn has_store(&self) -> bool {
+        true
+    }
+
+    async fn take_snapshot(&self, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<Contents, Error> {
+        self.world(|world| world.snapshots.push(snapshot.id));
+        if self.world(|world| world.slow_etcd.contains(&cluster.id)) {
+            std::future::pending::<()>().await;
+        }
+        Ok(Contents { bytes: 4 << 20, ..Contents::default() })
+    }
+
+    async fn delete_snapshot(&self, _: &DesiredCluster, snapshot: &Snapshot) -> Result<(), Error> {
+        self.world(|world| world.snapshots.retain(|id| *id != snapshot.id));
+        Ok(())
+    }
+
+    async fn restore(&self, _: &Mark, cluster: &DesiredCluster, _: &Snapshot) -> Result<Progress<()>, Error> {
+        Err(cluster.unsupported("restore"))
+    }
+
+    async fn finish_restore(&self, _: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        Err(cluster.unsupported("restore"))
+    }
+}
+
+#[async_trait]
+impl Volumes for ScriptedBackend {
     async fn attach_volumes(
         &self,
         mark: &Mark,
@@ -429,16 +460,25 @@ impl Provisioner for ScriptedBackend {
     ) -> Result<Progress<DesiredContainer>, Error> {
         self.attach(mark, container).await
     }
+
     async fn remove_volumes(&self, mark: &Mark, _cluster: &DesiredCluster, container: &DesiredContainer) -> Result<Progress<()>, Error> {
         self.release(mark, container.id).await
     }
-    async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
-        self.call("provision.tagged", 0, |world| {
-            let networks = world.networks.iter().map(|(cluster, number)| (*cluster, "network", format!("network-{number}")));
-            let containers = world.containers.values().map(|seen| (seen.cluster, "container", seen.external_id.clone()));
-            Ok(networks.chain(containers).map(|(cluster, what, id)| TaggedResource { cluster, what, name: String::new(), id }).collect())
-        })
-        .await
+}
+
+#[async_trait]
+impl Upkeep for ScriptedBackend {
+    async fn repair(&self, _: u64, _: &DesiredCluster) -> Result<Vec<String>, Error> {
+        self.world(|world| world.repairs = world.repairs.map(|count| count + 1));
+        Ok(Vec::new())
+    }
+
+    async fn condition(&self, _: Option<u64>, _: &DesiredCluster) -> Result<Option<drivers_core::provision::Condition>, Error> {
+        Ok(None)
+    }
+
+    async fn survey(&self, _: u64, cluster: &DesiredCluster) -> Result<model::cluster::resync::Findings, Error> {
+        Err(cluster.unsupported("resync"))
     }
 }
 
@@ -452,7 +492,7 @@ impl ScriptedBackend {
 impl Connector for ScriptedBackend {
     fn connect(&self, cluster: &DesiredCluster, _provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
         self.world(|world| world.shown.insert(cluster.id, cluster.access.clone()));
-        if [fleet::KUBERNETES.driver, drivers::native::NAME].contains(&cluster.driver.as_str()) {
+        if [fleet::KUBERNETES.driver, drivers_openstack::NAME].contains(&cluster.driver.as_str()) {
             return Ok(Arc::new(FleetEngine { backend: self.clone(), cluster: cluster.id }));
         }
         Ok(Arc::new(Self { stream: self.world(|world| world.separate_streams).then_some(cluster.id), ..self.clone() }))

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use certificates::CertificateAuthority;
 use conductor::Settings;
-use drivers::{Access, DesiredCluster, Error, Identity, Mark, Progress, Provisioned, Provisioner, TaggedResource};
+use drivers_core::{Access, Credentials, DesiredCluster, Error, Identity, Mark, Progress, Provisioned, Provisioner, TaggedResource};
 use model::{
     Command, View,
     cluster::{self, Health, Observed},
@@ -62,6 +62,14 @@ impl Provisioner for Secured {
     async fn tagged(&self) -> Result<Vec<TaggedResource>, Error> {
         Ok(Vec::new())
     }
+
+    fn credentials(&self) -> Option<&dyn Credentials> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl Credentials for Secured {
     async fn rotate(&self, mark: &Mark, _cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
         self.0.call("rotate", mark.epoch, |_| Ok(Progress::Done(()))).await
     }

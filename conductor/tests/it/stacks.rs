@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use drivers::Error;
+use drivers_core::Error;
 use model::{
     Command,
     cluster::{Health, Status, obstacle::Obstacle},

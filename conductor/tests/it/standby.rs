@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conductor::Settings;
-use drivers::Error;
+use drivers_core::Error;
 use model::{
     container::{self, ContainerStatus},
     id::{ClusterId, ContainerId},

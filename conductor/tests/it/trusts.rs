@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use conductor::Settings;
-use drivers::{Error, Trusts};
+use drivers_core::{Error, Trusts};
 use model::{
     Command,
     cluster::Status,
@@ -36,7 +36,7 @@ impl Trusts for ScriptedBackend {
         trustee: &str,
         _password: &str,
         token: &str,
-        _: Option<&drivers::trust::Token>,
+        _: Option<&drivers_core::trust::Token>,
     ) -> Result<DelegatedTrust, Error> {
         let (name, token) = (trustee.to_owned(), token.to_owned());
         let delegated = DelegatedTrust { trustee_user_id: format!("id of {trustee}"), trust_id: format!("from {token}") };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drivers::tunnel::Dialer as _;
+use drivers_core::tunnel::Dialer as _;
 use model::id::ClusterId;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, DuplexStream},

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drivers::{DesiredContainer, Error, Mark, Progress};
+use drivers_core::{DesiredContainer, Error, Mark, Progress};
 use model::{
     Command,
     command::ContainerCreate,

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use drivers::{Error, Mark, WorkloadName};
+use drivers_core::{Error, Mark, WorkloadName};
 use model::{
     command::{Command, WorkloadCreate, WorkloadDelete, WorkloadUpdate},
     id::{ClusterId, OperationId, WorkloadId},

@@ -9,10 +9,12 @@ use axum::{
     Router,
     http::{HeaderMap, StatusCode, header::AUTHORIZATION},
 };
-use drivers::{
-    Access, DesiredCluster, Error, Identity, Phase, Provisioned, Registry, attach, heat, kubernetes::kubeconfig, mesos, registry::Settings,
-};
-use openstack::{Credentials, Secret};
+use drivers::Settings;
+use drivers_attach as attach;
+use drivers_core::{Access, DesiredCluster, Error, Identity, Phase, Provisioned, Registry};
+use drivers_engines::kubernetes::kubeconfig;
+use drivers_heat as heat;
+use openstack_client::{Credentials, Secret};
 
 const COES: [&str; 4] = ["kubernetes", "mesos", "swarm", "swarm-mode"];
 
@@ -22,11 +24,11 @@ fn settings(api_cidr: &str) -> Settings {
         region: None,
         credentials: Credentials::Application { id: "a".to_owned(), secret: Secret::new("b") },
         tenant_projects: false,
-        trust_nodes: drivers::trust::Recipients::All,
+        trust_nodes: drivers_core::trust::Recipients::All,
         authorities: None,
         poll: Duration::from_secs(1),
         api_cidr: api_cidr.to_owned(),
-        interface: openstack::Interface::Public,
+        interface: openstack_client::Interface::Public,
         node_authorities: None,
         addons: heat::addons::Catalog::default(),
     };
@@ -81,7 +83,7 @@ fn an_api_address_must_be_a_remote_ip_address_with_a_port() {
         long.as_str(),
     ];
     for api_cidr in ["10.9.0.0/24", "0.0.0.0/0"] {
-        let registry = Registry::standard(&settings(api_cidr)).unwrap();
+        let registry = drivers::registry(&settings(api_cidr)).unwrap();
         for (coe, address) in COES.into_iter().flat_map(|coe| invalid.map(|address| (coe, address))) {
             let message = refusal(&registry, coe, &at(address));
             assert!(message.contains("the stack's api_address") && message.len() < 300, "{message}");
@@ -95,7 +97,7 @@ fn an_api_address_must_be_a_remote_ip_address_with_a_port() {
 
 #[test]
 fn node_addresses_are_checked_too() {
-    let registry = Registry::standard(&settings("10.9.0.0/24")).unwrap();
+    let registry = drivers::registry(&settings("10.9.0.0/24")).unwrap();
     let valid =
         Provisioned { master_addresses: vec!["192.0.2.1".to_owned()], node_addresses: vec![String::new()], ..at("http://192.0.2.1:8080") };
     registry.connect(&desired("heat", "mesos"), &valid).unwrap();
@@ -110,7 +112,7 @@ fn node_addresses_are_checked_too() {
 
 #[test]
 fn a_stack_cannot_name_the_members_own_docker_engine() {
-    let registry = Registry::standard(&Settings { local: Some("tcp://192.0.2.9:2375".to_owned()), ..settings("10.9.0.0/24") }).unwrap();
+    let registry = drivers::registry(&Settings { local: Some("tcp://192.0.2.9:2375".to_owned()), ..settings("10.9.0.0/24") }).unwrap();
     for coe in ["swarm", "swarm-mode"] {
         for address in ["tcp://192.0.2.9:2375", "http://192.0.2.9:2375", "tcp://[::ffff:192.0.2.9]:2375"] {
             assert!(refusal(&registry, coe, &at(address)).contains("reserved for the driver local"), "{address}");
@@ -118,7 +120,7 @@ fn a_stack_cannot_name_the_members_own_docker_engine() {
     }
     // Also on a member that does not have the cluster's driver, whose check is then missing.
     let socket = "unix:///nonexistent/docker.sock";
-    let without_heat = Registry::standard(&Settings { local: Some(socket.to_owned()), ..Settings::default() }).unwrap();
+    let without_heat = drivers::registry(&Settings { local: Some(socket.to_owned()), ..Settings::default() }).unwrap();
     assert!(refusal(&without_heat, "swarm", &at(socket)).contains("reserved for the driver local"));
 }
 
@@ -136,13 +138,13 @@ async fn the_operators_credentials_are_sent_only_for_their_own_driver() {
 
     let access = Access { authority: None, identity: Identity::Token("operator".to_owned()) };
     let kubernetes = kubeconfig::Server { address: address.clone(), access: access.clone() };
-    let marathon = mesos::Server { address: address.clone(), masters: Vec::new(), access };
+    let marathon = drivers_marathon::Server { address: address.clone(), masters: Vec::new(), access };
     let settings = Settings {
         attach: Some(attach::Settings { servers: [("lab".to_owned(), kubernetes)].into(), ..attach::Settings::default() }),
-        marathon: Some(mesos::Settings { servers: [("lab".to_owned(), marathon)].into() }),
+        marathon: Some(drivers_marathon::Settings { servers: [("lab".to_owned(), marathon)].into() }),
         ..settings("127.0.0.0/8")
     };
-    let registry = Registry::standard(&settings).unwrap();
+    let registry = drivers::registry(&settings).unwrap();
     for (driver, coe) in [("attach", "kubernetes"), ("heat", "kubernetes"), ("marathon", "mesos"), ("heat", "mesos")] {
         let desired = desired(driver, coe);
         registry.connect(&desired, &at(&address)).unwrap().workloads(desired.id).await.unwrap_err();

@@ -2,11 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::{
-    DesiredCluster, DesiredContainer, Engine, Error, Mark, Progress, Registry,
-    docker::{Client, DockerConnector},
-    local::Local,
-};
+use drivers_core::{DesiredCluster, DesiredContainer, Engine, Error, Mark, Progress, Registry};
+use drivers_engines::docker::{Client, DockerConnector};
+use drivers_local::Local;
 use model::{
     container::{ContainerSpec, Volume},
     id::{ContainerId, OperationId},
@@ -35,7 +33,9 @@ impl Harness {
         let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
         let client = Arc::new(Client::new(&backend.endpoint()).unwrap());
         let connector = DockerConnector::new(Some(Arc::clone(&client)));
-        let registry = Registry::new().with_provisioner("local", Arc::new(Local::new(client))).with_connector("swarm", Arc::new(connector));
+        let registry = Registry::new(drivers::CATALOG)
+            .with_provisioner("local", Arc::new(Local::new(client)))
+            .with_connector("swarm", Arc::new(connector));
         let (coe, driver) = ("swarm".to_owned(), "local".to_owned());
         Self { backend, registry, desired: DesiredCluster { id: Uuid::from_u128(7).into(), coe, driver, ..DesiredCluster::default() } }
     }

@@ -3,14 +3,13 @@
 
 use std::time::Duration;
 
-use drivers::{
-    DesiredCluster, Phase, Provisioned, Registry,
-    contract::{self, Fixture, InjectedFault},
-    heat, mesos,
-    registry::Settings,
-};
+use drivers::Settings;
+use drivers_contract as contract;
+use drivers_contract::{Fixture, InjectedFault};
+use drivers_core::{DesiredCluster, Phase, Provisioned, Registry};
+use drivers_heat as heat;
 use model::template::TemplateSpec;
-use openstack::{Credentials, Secret};
+use openstack_client::{Credentials, Secret};
 use testkit::{
     Clock, RandomSource,
     backend::{Backend, Journal, Script, cloud::SECRET},
@@ -32,20 +31,24 @@ impl Harness {
             authorities: None,
             poll: Duration::from_millis(10),
             tenant_projects: false,
-            trust_nodes: drivers::trust::Recipients::All,
+            trust_nodes: drivers_core::trust::Recipients::All,
             api_cidr: "127.0.0.0/8".to_owned(),
-            interface: openstack::Interface::Public,
+            interface: openstack_client::Interface::Public,
             node_authorities: None,
             addons: heat::addons::Catalog::default(),
         };
-        let server = mesos::Server { address: backend.marathon(), masters: vec![backend.marathon()], ..mesos::Server::default() };
+        let server = drivers_marathon::Server {
+            address: backend.marathon(),
+            masters: vec![backend.marathon()],
+            ..drivers_marathon::Server::default()
+        };
         let settings = Settings {
             local: Some(backend.endpoint()),
             heat: Some(cloud),
-            marathon: Some(mesos::Settings { servers: [("lab".to_owned(), server)].into() }),
+            marathon: Some(drivers_marathon::Settings { servers: [("lab".to_owned(), server)].into() }),
             ..Settings::default()
         };
-        Self { registry: Registry::standard(&settings).unwrap(), backend }
+        Self { registry: drivers::registry(&settings).unwrap(), backend }
     }
 
     fn play(&self, trouble: InjectedFault) {

@@ -7,11 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use drivers::{
-    About, DesiredCluster, Engine, Hint, Mark, Progress, Registry,
-    contract::{self, CheckResult, Fixture},
-    registry::Settings,
-};
+use drivers::Settings;
+use drivers_contract as contract;
+use drivers_contract::{CheckResult, Fixture};
+use drivers_core::{About, DesiredCluster, Engine, Hint, Mark, Progress, Registry};
 use futures::StreamExt;
 use model::id::OperationId;
 use tokio::sync::OnceCell;
@@ -38,7 +37,7 @@ async fn find() -> Result<Registry, String> {
     if address == "none" {
         return Err("JEROBOAM_TEST_DOCKER is none".to_owned());
     }
-    let registry = Registry::standard(&Settings { local: Some(address), ..Settings::default() }).map_err(|error| error.to_string())?;
+    let registry = drivers::registry(&Settings { local: Some(address), ..Settings::default() }).map_err(|error| error.to_string())?;
     look(&registry).await.map_err(|error| format!("{error}; `cargo xtask docker up` starts one"))?;
     Ok(registry)
 }
@@ -47,7 +46,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-async fn look(registry: &Registry) -> Result<(), drivers::Error> {
+async fn look(registry: &Registry) -> Result<(), drivers_core::Error> {
     let desired = cluster();
     registry.provisioner(&desired)?.look(&desired).await.map(|_| ())
 }
@@ -136,8 +135,8 @@ async fn killed_container_emits_an_event() {
         let id = Uuid::from_u128(place.seed);
         let command = Some("sleep 1000".to_owned());
         let spec = model::container::ContainerSpec { image: place.image.clone(), command, ..Default::default() };
-        let said = |error: drivers::Error| error.to_string();
-        place.engine.create(&mark, &drivers::DesiredContainer { id: id.into(), spec, ..Default::default() }).await.map_err(said)?;
+        let said = |error: drivers_core::Error| error.to_string();
+        place.engine.create(&mark, &drivers_core::DesiredContainer { id: id.into(), spec, ..Default::default() }).await.map_err(said)?;
         place.engine.start(&mark, id.into()).await.map_err(said)?;
         let mut hints = place.engine.watch().ok_or("it cannot be watched")?.hints;
         let kill = async {
@@ -194,7 +193,7 @@ async fn data_is_read_back_after_a_fail_over() {
         volumes: vec![at("/own", None), at("/shared", Some("conf"))],
         ..Default::default()
     };
-    let container = drivers::DesiredContainer { id: id.into(), spec, ..Default::default() };
+    let container = drivers_core::DesiredContainer { id: id.into(), spec, ..Default::default() };
     let volumes = || docker(&["volume", "ls", "--quiet", "--filter", &format!("label=jeroboam.cluster={}", desired.id)]);
 
     let mut read = Vec::new();
@@ -234,14 +233,14 @@ async fn foreign_objects_are_left_alone() {
     let engine = registry.connect(&desired, &seen).unwrap();
     let spec = model::container::ContainerSpec { image: IMAGE.to_owned(), ..Default::default() };
     let answers = [
-        engine.create(&mark, &drivers::DesiredContainer { id: id.into(), spec, ..Default::default() }).await.map(|_| ()),
+        engine.create(&mark, &drivers_core::DesiredContainer { id: id.into(), spec, ..Default::default() }).await.map(|_| ()),
         engine.start(&mark, id.into()).await.map(|_| ()),
         engine.remove(&mark, id.into()).await,
     ];
     clean(&registry, &desired).await;
     docker(&["rm", &format!("jeroboam-{id}")]);
     for answer in answers {
-        assert_eq!(answer.unwrap_err().class(), drivers::error::Class::Refused);
+        assert_eq!(answer.unwrap_err().class(), drivers_core::Class::Refused);
     }
 }
 
@@ -249,7 +248,7 @@ async fn foreign_objects_are_left_alone() {
 #[tokio::test]
 async fn single_engine_reports_unsupported_operations() {
     let registry =
-        Registry::standard(&Settings { local: Some("unix:///nonexistent/docker.sock".to_owned()), ..Settings::default() }).unwrap();
+        drivers::registry(&Settings { local: Some("unix:///nonexistent/docker.sock".to_owned()), ..Settings::default() }).unwrap();
     contract::without_nodes(&registry, &cluster(), fresh()).await.unwrap();
 }
 
@@ -257,8 +256,8 @@ async fn single_engine_reports_unsupported_operations() {
 #[tokio::test]
 async fn unreachable_engine_is_reported() {
     for address in ["unix:///nonexistent/docker.sock", "tcp://127.0.0.1:1"] {
-        let registry = Registry::standard(&Settings { local: Some(address.to_owned()), ..Settings::default() }).unwrap();
-        assert_eq!(look(&registry).await.unwrap_err().class(), drivers::error::Class::Broken, "{address}");
+        let registry = drivers::registry(&Settings { local: Some(address.to_owned()), ..Settings::default() }).unwrap();
+        assert_eq!(look(&registry).await.unwrap_err().class(), drivers_core::Class::Broken, "{address}");
     }
 }
 

@@ -1,13 +1,14 @@
 //! The engine ID that the driver `local` announces.
 
-use drivers::{DesiredCluster, Phase, Provisioned, Registry, registry::Settings};
+use drivers::Settings;
+use drivers_core::{DesiredCluster, Phase, Provisioned, Registry};
 use testkit::backend::Backend;
 
 /// A member whose engine reports these IDs in turn, and then the last one.
 async fn member(ids: &[&str]) -> (Registry, Backend) {
     let backend = Backend::start_cloud().await.unwrap();
     backend.meddle(|world| world.engine_ids = ids.iter().map(|id| (*id).to_owned()).collect());
-    (Registry::standard(&Settings { local: Some(backend.endpoint()), ..Settings::default() }).unwrap(), backend)
+    (drivers::registry(&Settings { local: Some(backend.endpoint()), ..Settings::default() }).unwrap(), backend)
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! The integration tests of the drivers. They share one binary because each binary costs a link.
+//! The tests of the engines with the drivers `local`, `attach` and `marathon`, and those that cover all drivers.
 #![expect(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 #[macro_use]
@@ -8,17 +8,12 @@ mod addresses;
 mod adopting;
 mod backend_faults;
 mod docker;
-mod encrypted;
 mod engine_id;
-mod heat;
 mod kubernetes;
 mod mesos;
-mod native;
 mod secured;
-mod stacks;
 mod swarm;
 mod swarm_mock;
 mod trusts;
 mod untrusted;
-mod volumes;
 mod watching;

@@ -3,12 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use certificates::{CertificateAuthority, Request};
-use drivers::{
+use drivers::Settings;
+use drivers_contract as contract;
+use drivers_contract::{CheckResult, Fixture};
+use drivers_core::{
     Access, Class, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Identity, Mark, ObservedWorkload, Phase, Progress,
     Provisioned, Registry, WorkloadName,
-    contract::{self, CheckResult, Fixture},
-    mesos,
-    registry::Settings,
 };
 use model::{
     container::{ContainerSpec, ContainerStatus},
@@ -31,7 +31,7 @@ struct Harness {
 impl Harness {
     async fn with(script: Script) -> Self {
         let backend = Backend::start(Clock::start(), RandomSource::seeded(1), script, Journal::default()).await.unwrap();
-        let registry = Registry::standard(&Settings::default()).unwrap();
+        let registry = drivers::registry(&Settings::default()).unwrap();
         Self {
             backend,
             registry,
@@ -86,12 +86,15 @@ async fn cluster_is_created_once_on_an_external_marathon() {
     let backend = Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default()).await.unwrap();
     backend.meddle(|world| world.marathon.authorization = Some("Basic bWU6Z2VoZWlt".to_owned()));
     let identity = Identity::Password { user: "me".to_owned(), password: "geheim".to_owned() };
-    let server =
-        mesos::Server { address: backend.marathon(), masters: vec![backend.marathon()], access: Access { authority: None, identity } };
-    let marathon = Some(mesos::Settings { servers: [("lab".to_owned(), server)].into() });
-    let registry = Registry::standard(&Settings { marathon, ..Settings::default() }).unwrap();
+    let server = drivers_marathon::Server {
+        address: backend.marathon(),
+        masters: vec![backend.marathon()],
+        access: Access { authority: None, identity },
+    };
+    let marathon = Some(drivers_marathon::Settings { servers: [("lab".to_owned(), server)].into() });
+    let registry = drivers::registry(&Settings { marathon, ..Settings::default() }).unwrap();
     let desired = |number: u128| {
-        let (coe, driver) = ("mesos".to_owned(), mesos::NAME.to_owned());
+        let (coe, driver) = ("mesos".to_owned(), drivers_marathon::NAME.to_owned());
         DesiredCluster { id: Uuid::from_u128(number).into(), coe, driver, ..DesiredCluster::default() }
     };
     contract::provisioner(&registry, [&desired(7), &desired(8)], "busybox", 1 << 40).await.unwrap();
@@ -130,7 +133,7 @@ async fn features_marathon_lacks_are_refused() {
     let answers = [
         engine.pause(&mark, id).await.map(drop),
         engine.unpause(&mark, id).await.map(drop),
-        engine.logs(id, &drivers::LogOptions::default()).await.map(drop),
+        engine.logs(id, &drivers_core::LogOptions::default()).await.map(drop),
         engine.execute(&mark, id, "true").await.map(drop),
     ];
     assert!(answers.into_iter().all(|answer| answer.unwrap_err().class() == Class::Refused));

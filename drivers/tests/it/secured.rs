@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use certificates::{CertificateAuthority, Request};
-use drivers::{Access, CertificateAuthorities, Class, DesiredCluster, Error, Identity, Registry, registry::Settings};
+use drivers::Settings;
+use drivers_core::{Access, CertificateAuthorities, Class, DesiredCluster, Error, Identity};
 use futures::FutureExt as _;
 use model::{
     cluster_secrets::{self, ClusterSecrets, Encrypted, Purpose},
@@ -91,7 +92,7 @@ async fn version(coe: &str, engines: &Engines, access: Access) -> Result<Option<
     let desired = DesiredCluster { coe: coe.to_owned(), access: Some(access), ..DesiredCluster::default() };
     let listener = if coe == "kubernetes" { &engines.kubernetes.listener } else { engines.docker.listener() };
     let provisioned = crate::addresses::at(&listener.url());
-    let engine = Registry::standard(&Settings::default())?.connect(&desired, &provisioned)?;
+    let engine = drivers::registry(&Settings::default())?.connect(&desired, &provisioned)?;
     engine.look().await.map(|seen| seen.coe_version)
 }
 

@@ -3,11 +3,10 @@
 
 use std::{io::Write, process::Command, time::Duration};
 
-use drivers::{
-    DesiredCluster, Error, Mark, Phase, Progress, Provisioned, Registry,
-    contract::{self, CheckResult, Fixture},
-    registry::Settings,
-};
+use drivers::Settings;
+use drivers_contract as contract;
+use drivers_contract::{CheckResult, Fixture};
+use drivers_core::{DesiredCluster, Error, Mark, Phase, Progress, Provisioned, Registry};
 use model::{
     id::OperationId,
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup},
@@ -63,7 +62,7 @@ fn registry() -> Result<(Registry, String), String> {
     }
     let address = std::env::var("JEROBOAM_TEST_DOCKER").unwrap_or_else(|_| "unix:///var/run/docker.sock".to_owned());
     let settings = Settings { local: Some(address), ..Settings::default() };
-    let registry = Registry::standard(&settings).map_err(|error| error.to_string())?;
+    let registry = drivers::registry(&settings).map_err(|error| error.to_string())?;
     Ok((registry, NODE.to_owned()))
 }
 

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use drivers::{
-    Class, DesiredCluster, DesiredContainer, Engine, Mark, Phase, Provisioned, Registry,
-    contract::{self, CheckResult, Fixture},
-    registry::Settings,
-};
+use drivers::Settings;
+use drivers_contract as contract;
+use drivers_contract::{CheckResult, Fixture};
+use drivers_core::{Class, DesiredCluster, DesiredContainer, Engine, Mark, Phase, Provisioned};
 use model::{
     container::{ContainerSpec, ContainerStatus, Volume},
     id::{ContainerId, OperationId},
@@ -41,7 +40,7 @@ impl Harness {
             node_addresses: Vec::new(),
             epoch: None,
         };
-        Registry::standard(&Settings::default()).unwrap().connect(&self.desired, &provisioned).unwrap()
+        drivers::registry(&Settings::default()).unwrap().connect(&self.desired, &provisioned).unwrap()
     }
 
     fn mark(&self, epoch: u64, operation: u128) -> Mark {

@@ -2,13 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::{
+use drivers_core::{
     Trusts,
     trust::{Keystone, Settings},
 };
 use http::Method;
 use model::command::DelegatedTrust;
-use openstack::{Credentials, DomainRef, Error, Granted, HttpTransport, Limits, Scope, Secret, Session, Target, User};
+use openstack_client::{Credentials, DomainRef, Error, Granted, HttpTransport, Limits, Scope, Secret, Session, Target, User};
 use serde_json::{Value, json};
 
 /// Where Keystone is, and its administrator.

@@ -9,11 +9,9 @@ use std::{
     time::Duration,
 };
 
-use drivers::{
-    Bytes, DesiredCluster, Engine, LogOptions, Mark, Phase, Provisioned, Registry,
-    docker::{Client, DockerEngine},
-    registry::Settings,
-};
+use drivers::Settings;
+use drivers_core::{Bytes, DesiredCluster, Engine, LogOptions, Mark, Phase, Provisioned};
+use drivers_engines::docker::{Client, DockerEngine};
 use futures::{StreamExt as _, TryStreamExt as _, future, stream};
 use model::{cluster::Health, id::ClusterId};
 use serde_json::json;
@@ -46,7 +44,7 @@ fn engine(coe: &str, listener: &Listener) -> Arc<dyn Engine> {
         epoch: None,
     };
     let desired = DesiredCluster { coe: coe.to_owned(), ..DesiredCluster::default() };
-    Registry::standard(&Settings::default()).unwrap().connect(&desired, &provisioned).unwrap()
+    drivers::registry(&Settings::default()).unwrap().connect(&desired, &provisioned).unwrap()
 }
 
 /// A response's status, the start of its body, and a piece that follows so many times.

@@ -2,10 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::{
-    About, Engine, Error, Hint,
-    docker::{Client, DockerEngine},
-};
+use drivers_core::{About, Engine, Error, Hint};
+use drivers_engines::docker::{Client, DockerEngine};
 use futures::{StreamExt, stream::BoxStream};
 use serde_json::json;
 use testkit::{

@@ -41,7 +41,8 @@ pub enum MaxUnhealthy {
 }
 
 impl MaxUnhealthy {
-    const DEFAULT: Self = Self::Percent(40);
+    /// Applies without the label.
+    pub const DEFAULT: Self = Self::Percent(40);
 
     /// Parses a positive number, or a share from `1%` to `100%`.
     pub fn parse(text: &str) -> Option<Self> {

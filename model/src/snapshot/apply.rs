@@ -2,7 +2,7 @@
 //!
 //! Only a snapshot that has succeeded displaces an older one that has, so a broken cluster never loses its last good ones.
 
-use super::{MAX_RETENTION, RETENTION, Snapshot, State, Trigger, by_id, has_etcd, of_cluster};
+use super::{DEFAULT_RETENTION, MAX_RETENTION, RETENTION, Snapshot, State, Trigger, by_id, has_etcd, of_cluster};
 use crate::{
     cluster::{self, Cluster, update::visible},
     command::{SnapshotCreate, SnapshotDelete, SnapshotProgress, SnapshotReport},
@@ -19,7 +19,6 @@ use crate::{
 const MAX_MANUAL: usize = 20;
 /// The most records of one cluster, including those whose objects cannot be deleted.
 const MAX_RECORDS: usize = 200;
-const DEFAULT_RETENTION: u32 = 7;
 /// The number of snapshots before changes of masters, and of failed automatic ones, that are kept.
 const KEPT: u32 = 3;
 

@@ -22,6 +22,8 @@ pub const RETENTION: &str = "etcd_snapshot_retention";
 pub const MIN_INTERVAL_S: u32 = 60;
 /// The greatest value of [`RETENTION`].
 pub const MAX_RETENTION: u32 = 100;
+/// Applies without the label.
+pub const DEFAULT_RETENTION: u32 = 7;
 /// A scheduled snapshot that has failed is repeated after this time at the latest.
 const RETRY_MS: u64 = 600_000;
 

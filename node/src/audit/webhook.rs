@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use conductor::outbox::{Sink, SinkError};
 use model::event::Event;
-use openstack::error_chain;
+use openstack_client::error_chain;
 use reqwest::{Client, header, redirect};
 
 use super::RecordEncoder;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use drivers::{CertificateAuthorities, native};
+use drivers_core::CertificateAuthorities;
 use model::{cluster, cluster_secrets, id::ClusterId};
 use raft::{Consistency, Handle};
 use rustls::{
@@ -72,7 +72,8 @@ pub(super) async fn authenticate(handle: &Handle, certificate: &CertificateDer<'
     let id = named_cluster(certificate).ok_or("the client certificate names no cluster")?;
     let view = handle.read(Consistency::Stale, Instant::now() + READ_TIMEOUT).await.map_err(|error| error.to_string())?.view;
     let cluster = cluster::query::by_id(&*view, id).map_err(|fault| fault.to_string())?;
-    if !cluster.is_some_and(|cluster| cluster.driver == native::NAME && native::scaling::is_enabled(&cluster.wanted)) {
+    if !cluster.is_some_and(|cluster| cluster.driver == drivers_openstack::NAME && drivers_openstack::scaling::is_enabled(&cluster.wanted))
+    {
         return Err(format!("there is no cluster {id} of the driver openstack with the label auto_scaling_enabled"));
     }
     let secrets = cluster_secrets::query::of(&*view, id).map_err(|fault| fault.to_string())?;

@@ -6,8 +6,8 @@
 use std::{fmt::Display, time::Duration};
 
 use bytes::Bytes;
-use drivers::native::{
-    MAX_NODES, NativeCapabilities,
+use drivers_openstack::{
+    MAX_NODES, OpenStackCapabilities,
     scaling::{self, Group, Resize},
 };
 use model::{
@@ -76,7 +76,7 @@ impl Snapshot {
         let leaving = Vec::from_iter(changes.filter_map(|change| change.roll).flat_map(|roll| [roll.batch, roll.waiting].concat()));
         let groups = scaling::groups(&all, &ledger::rows(view, id, "").map_err(unavailable)?, &leaving).map_err(unavailable)?;
         let template = template::query::by_id(view, cluster.template_id).map_err(unavailable)?.unwrap_or_default();
-        let ranges = NativeCapabilities.ranges(Subject { cluster: &cluster.wanted, template: &template.spec });
+        let ranges = OpenStackCapabilities.ranges(Subject { cluster: &cluster.wanted, template: &template.spec });
         Ok(Self { cluster, groups, nodes: all.iter().fold(0, |sum, group| group.node_count.saturating_add(sum)), ranges })
     }
 

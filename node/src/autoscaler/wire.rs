@@ -1,17 +1,18 @@
-//! The framing of unary gRPC calls, and the fields of the autoscaler's `externalgrpc.proto` and Kubernetes' `v1.Node` that are used here.
+//! Unary gRPC calls, and the fields of the autoscaler's `externalgrpc.proto` and Kubernetes' `v1.Node` that are used here.
 //!
 //! Messages with the same layout share a type: a repeated field also encodes and decodes an optional one.
 
-use std::{collections::BTreeMap, convert::Infallible, future::ready, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
-use axum::body::Body;
-use bytes::{Buf as _, Bytes};
-use drivers::native::scaling::{self, InstanceState};
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, header};
-use http_body_util::{BodyExt as _, Full, Limited};
+use bytes::Bytes;
+use drivers_openstack::scaling::{self, InstanceState};
+use futures::stream;
+use http::{Request, Response, header::CONTENT_TYPE};
+use http_body_util::Limited;
 use hyper::body::Incoming;
 use prost::Message;
-use tonic::Status;
+use raft::RawCodec;
+use tonic::{Status, Streaming, body::Body, codec::EncodeBody, metadata::GRPC_CONTENT_TYPE};
 
 const SERVICE: &str = "/clusterautoscaler.cloudprovider.v1.externalgrpc.CloudProvider/";
 /// Room for a hundred Nodes with their labels and annotations.
@@ -19,30 +20,28 @@ const MAX_REQUEST_BYTES: usize = 256 << 10;
 /// The limit of a whole call.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Passes a request's method and message to `call`, and frames its result.
+/// Passes a request's method and message to `call`.
 pub(super) async fn respond<F>(request: Request<Incoming>, call: impl FnOnce(String, Bytes) -> F) -> Response<Body>
 where
     F: Future<Output = Result<Vec<u8>, Status>>,
 {
+    let Some(method) = request.uri().path().strip_prefix(SERVICE).map(str::to_owned) else {
+        return Status::unimplemented("there is no such service").into_http();
+    };
     let result = tokio::time::timeout(TIMEOUT, async {
-        let method =
-            request.uri().path().strip_prefix(SERVICE).ok_or_else(|| Status::unimplemented("there is no such service"))?.to_owned();
-        let body = Limited::new(request.into_body(), MAX_REQUEST_BYTES).collect().await;
-        let mut body = body.map_err(|error| Status::invalid_argument(error.to_string()))?.to_bytes();
-        if body.try_get_u8().ok() != Some(0) || body.try_get_u32().ok() != Some(u32::try_from(body.len()).unwrap_or(u32::MAX)) {
-            return Err(Status::invalid_argument("the request is not one uncompressed message"));
-        }
-        let message = call(method, body).await?;
-        let length = u32::try_from(message.len()).map_err(|_| Status::internal("the response is too long"))?;
-        Ok([&[0][..], &length.to_be_bytes(), &message].concat())
+        let body = Limited::new(request.into_body(), MAX_REQUEST_BYTES);
+        let mut messages = Streaming::new_request(RawCodec, body, None, Some(MAX_REQUEST_BYTES));
+        let (Ok(Some(message)), Ok(None)) = (messages.message().await, messages.message().await) else {
+            return Err(Status::invalid_argument("the request is not one uncompressed message within the size limit"));
+        };
+        call(method, message).await
     });
-    let framed = match result.await.unwrap_or_else(|_| Err(Status::deadline_exceeded("the call has timed out"))) {
-        Ok(framed) => Full::new(Bytes::from(framed)),
+    let reply = match result.await.unwrap_or_else(|_| Err(Status::deadline_exceeded("the call has timed out"))) {
+        Ok(reply) => stream::iter([Ok(Bytes::from(reply))]),
         Err(status) => return status.into_http(),
     };
-    let trailers = HeaderMap::from_iter([(HeaderName::from_static("grpc-status"), HeaderValue::from(0))]);
-    let mut response = Response::new(Body::new(framed.with_trailers(ready(Some(Ok::<_, Infallible>(trailers))))));
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    let mut response = Response::new(Body::new(EncodeBody::new_server(RawCodec, reply, None, Default::default(), None)));
+    response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
     response
 }
 

@@ -10,7 +10,8 @@ use futures::{
     FutureExt as _, StreamExt as _,
     stream::{self, BoxStream},
 };
-use openstack::BodyStream;
+use jeroboam_client::api::{Api, Request};
+use openstack_client::BodyStream;
 use storage::backup::Summary;
 use tokio::{runtime::Handle, sync::mpsc, time::timeout};
 use tokio_util::sync::CancellationToken;
@@ -20,10 +21,7 @@ use super::{
     progress::Progress,
     stream::{BUFFER_BYTES, READ_POLL, WRITE_TIMEOUT, copy_verified},
 };
-use crate::{
-    Error,
-    api_client::{Api, Request},
-};
+use crate::Error;
 
 /// Longer than a member waits for a previous backup and for a quorum.
 const START_TIMEOUT: Duration = Duration::from_secs(90);

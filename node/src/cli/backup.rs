@@ -7,6 +7,7 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
+use jeroboam_client::{api::Api, commands, output::Output};
 use model::MemberId;
 use raft::{
     Addresses,
@@ -22,10 +23,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::{Common, output::Output, tenant};
+use super::Common;
 use crate::{
     Error,
-    api_client::Api,
     backup::{
         Reserve, Target, http,
         progress::{Progress, size},
@@ -54,7 +54,7 @@ enum Action {
         #[arg(long)]
         force: bool,
         /// The API's URL. The login is --os-cloud, the OS_* variables of an openrc file, or OS_TOKEN
-        #[arg(long, value_delimiter = ',', value_parser = tenant::parse_url)]
+        #[arg(long, value_delimiter = ',', value_parser = commands::parse_url)]
         url: Vec<String>,
     },
     /// Check that a backup is complete and intact, and describe it (needs no running member)
@@ -127,11 +127,11 @@ impl Backup {
             Action::Save { file, force, url } => self.save(&Source::select(common, url)?, file, *force, stop),
             Action::Verify { file } => {
                 let verified = Description::new(file, open(file, "verifying", stop)?.verify().map_err(refused(file))?);
-                self.output.print(&verified, &format!("{} is complete and intact\n{}", verified.file, verified.text()))
+                Ok(self.output.print(&verified, &format!("{} is complete and intact\n{}", verified.file, verified.text()))?)
             }
             Action::Restore(restore) => {
                 let report = runtime.block_on(restore.run(common, stop))?;
-                self.output.print(&report, &report.text())
+                Ok(self.output.print(&report, &report.text())?)
             }
         }
     }
@@ -152,7 +152,7 @@ impl Backup {
         let mut target = Target::create(file, force).map_err(failed())?;
         let saved = Description::new(file, source.receive(&mut target, Target::respect, stop)?);
         target.finish().map_err(failed())?;
-        self.output.print(&saved, &format!("saved {}\n{}", saved.file, saved.text()))
+        Ok(self.output.print(&saved, &format!("saved {}\n{}", saved.file, saved.text()))?)
     }
 }
 
@@ -170,7 +170,7 @@ impl Source {
         if url.is_empty() && common.os_cloud.is_none() && (has_member() || !matches!(common.cloud(), Ok(Some(_)))) {
             return common.directory().map(Self::Local);
         }
-        tenant::connect(common, url).map(Self::Remote)
+        Ok(commands::connect(common, url).map(Self::Remote)?)
     }
 
     fn receive<W: Write>(

@@ -1,8 +1,9 @@
 //! `jeroboam config`
 
 use clap::Subcommand;
+use jeroboam_client::output::Output;
 
-use super::{Common, output::Output};
+use super::Common;
 use crate::{
     Error,
     config::{self, Config, Layers, Sources},
@@ -23,10 +24,10 @@ pub(super) enum Configuration {
 impl Configuration {
     pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
         match self {
-            Self::Defaults => output.print(&config::show_json(&Layers::load(&Sources::default())?), config::DEFAULTS),
+            Self::Defaults => Ok(output.print(&config::show_json(&Layers::load(&Sources::default())?), config::DEFAULTS)?),
             Self::Reload => {
                 let reloaded: Reloaded = control::call(&common.directory()?, &Request::Reload)?;
-                output.print(&reloaded, &describe(&reloaded))
+                Ok(output.print(&reloaded, &describe(&reloaded))?)
             }
             Self::Show => {
                 let sources = common.sources(Vec::new())?;

@@ -7,10 +7,11 @@ use std::{
 
 use clap::Subcommand;
 use flate2::{Compression, write::GzEncoder};
+use jeroboam_client::output::Output;
 use serde::Serialize;
 use serde_json::json;
 
-use super::{Common, output::Output};
+use super::Common;
 use crate::{
     Error,
     control::{Report, Request},
@@ -56,7 +57,7 @@ impl Diagnose {
             Self::Bundle { file } => bundle(common, output, file.as_deref()),
             Self::Report { member } => {
                 let Collected { report, .. } = common.call(&Request::Diagnostics { member: *member })?;
-                output.print(&report, &report.to_string())
+                Ok(output.print(&report, &report.to_string())?)
             }
         }
     }
@@ -96,7 +97,8 @@ fn bundle(common: &Common, output: Output, file: Option<&Path>) -> Result<(), Er
     for Unreachable { member, name, reason } in &manifest.unreachable {
         text += &format!("member {member} ({name}) is missing: {reason}\n");
     }
-    output.print(&json!({"file": path.to_string_lossy(), "collected": manifest.collected, "unreachable": manifest.unreachable}), &text)
+    Ok(output
+        .print(&json!({"file": path.to_string_lossy(), "collected": manifest.collected, "unreachable": manifest.unreachable}), &text)?)
 }
 
 /// Writes the files as a gzipped tar archive.

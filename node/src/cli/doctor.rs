@@ -1,12 +1,9 @@
 //! `jeroboam doctor`
 
 use clap::Args;
+use jeroboam_client::table::{coloured, print, table, text};
 
-use super::{
-    Common,
-    member_flags::MemberFlags,
-    table::{coloured, print, table, text},
-};
+use super::{Common, member_flags::MemberFlags};
 use crate::{
     Error,
     config::Config,

@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use clap::Args;
+use jeroboam_client::table::{coloured, print, table, text};
 
-use super::{
-    Common,
-    table::{coloured, print, table, text},
-};
+use super::Common;
 use crate::{
     Error,
     control::{EventPage, EventQuery, EventRow, Request},
@@ -25,7 +23,7 @@ pub(super) struct Events {
     #[arg(long)]
     json: bool,
     /// Show only events newer than this, for example 10m
-    #[arg(long, value_name = "DURATION", value_parser = super::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = jeroboam_client::parse_duration)]
     last: Option<Duration>,
     /// Show only events of this type, for example operation or operation.ended
     #[arg(long = "type", value_name = "TYPE", default_value = "")]
@@ -43,9 +41,9 @@ impl Events {
         let page = self.read(common)?;
         if self.json {
             let lines = page.events.iter().map(|event| serde_json::json!(event).to_string() + "\n");
-            return print(&lines.collect::<String>());
+            return Ok(print(&lines.collect::<String>())?);
         }
-        print(&render(&page))
+        Ok(print(&render(&page))?)
     }
 
     fn read(&self, common: &Common) -> Result<EventPage, Error> {

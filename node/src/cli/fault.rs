@@ -1,13 +1,13 @@
 //! `jeroboam-faulty fault`: only in the test build.
 
 use clap::Subcommand;
-use serde_json::json;
-
-use super::{
-    Common,
+use jeroboam_client::{
     output::Output,
     table::{table, text},
 };
+use serde_json::json;
+
+use super::Common;
 use crate::{
     Error,
     control::{Empty, Request},

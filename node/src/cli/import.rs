@@ -8,11 +8,12 @@ use std::{
 };
 
 use clap::{ArgGroup, Args, Subcommand};
-use openstack::{Limits, Profile};
+use jeroboam_client::{environment, output::Output};
+use openstack_client::{Limits, Profile};
 
-use super::{Common, environment, output::Output};
+use super::Common;
 use crate::{
-    Error, config, control,
+    Error, config,
     import::{conf, objects, service::Service},
 };
 
@@ -89,17 +90,18 @@ impl Objects {
         if drivers.len() < self.map_driver.len() {
             return Err(usage("--map-driver names a driver twice").into());
         }
-        let invalid = |error: openstack::Error| usage(&error.to_string());
+        let invalid = |error: openstack_client::Error| usage(&error.to_string());
         let profile = Profile::find(common.os_cloud.as_deref(), &environment().collect()).map_err(invalid)?;
         let profile = profile.ok_or_else(|| usage("the import needs an administrator's credentials; use --os-cloud or an openrc file"))?;
         let service = |name, url: &Option<String>| {
-            let session =
-                profile.service_session(Limits { whole: TIMEOUT, ..Limits::default() }, &control::OPTION_TYPES).map_err(invalid)?;
+            let session = profile
+                .service_session(Limits { whole: TIMEOUT, ..Limits::default() }, &jeroboam_client::api::OPTION_TYPES)
+                .map_err(invalid)?;
             Ok::<_, Error>(Service::new(name, if url.is_some() { session.with_endpoint(url.as_deref()) } else { session }))
         };
         let (magnum, jeroboam) = (service("Magnum", &self.from)?, service("Jeroboam", &self.to)?);
         let import = objects::Import { magnum, jeroboam, dry_run: self.dry_run, skip_lookups: self.skip_lookups, drivers };
-        let report = control::cloud_runtime(&profile)?.block_on(import.run())?;
+        let report = jeroboam_client::api::cloud_runtime(&profile)?.block_on(import.run())?;
         output.print(&report, &report.text())?;
         match &report.error {
             Some(error) => Err(Error::Unreachable(format!("the import stopped early, and can be repeated: {error}"))),

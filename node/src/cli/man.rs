@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, CommandFactory as _};
+use jeroboam_client::output::Output;
 
-use super::output::Output;
 use crate::Error;
 
 /// Writes a man page for each command, for example: jeroboam man /usr/local/share/man/man1
@@ -22,6 +22,6 @@ impl Man {
         std::fs::create_dir_all(&self.directory)
             .and_then(|()| clap_mangen::generate_to(super::Cli::command(), &self.directory))
             .map_err(Error::system(format!("failed to write man pages to {}", self.directory.display())))?;
-        self.output.print(&serde_json::json!({"directory": self.directory.to_string_lossy()}), "")
+        Ok(self.output.print(&serde_json::json!({"directory": self.directory.to_string_lossy()}), "")?)
     }
 }

@@ -1,13 +1,13 @@
 //! `jeroboam member`
 
 use clap::Subcommand;
-use serde_json::json;
-
-use super::{
-    Common,
+use jeroboam_client::{
     output::Output,
     table::{coloured, table, text},
 };
+use serde_json::json;
+
+use super::Common;
 use crate::{
     Error,
     control::{Empty, Invitation, Report, Request},
@@ -20,7 +20,7 @@ pub(super) enum Member {
     /// Create a join token for one new member, and print the command that starts it
     Add {
         /// How long the token is valid
-        #[arg(long, default_value = "1h", value_parser = super::parse_duration, value_name = "DURATION")]
+        #[arg(long, default_value = "1h", value_parser = jeroboam_client::parse_duration, value_name = "DURATION")]
         valid: std::time::Duration,
         /// Print the token only
         #[arg(long, short)]
@@ -96,13 +96,13 @@ impl Member {
         };
         let Empty {} = common.call(&request)?;
         // The request names the change and the members that it concerns.
-        output.print(&request, &format!("{done}\n"))
+        Ok(output.print(&request, &format!("{done}\n"))?)
     }
 }
 
 fn list(common: &Common, output: Output) -> Result<(), Error> {
     let report: Report = common.call(&Request::Status { bays: 0 })?;
-    output.print(&report.members, &members(&report))
+    Ok(output.print(&report.members, &members(&report))?)
 }
 
 /// Formats the table of members.
@@ -150,7 +150,7 @@ fn add(common: &Common, output: Output, valid: std::time::Duration, quiet: bool)
     let invitation: Invitation = common.call(&Request::Token { valid_ms })?;
     let result = json!({"member": invitation.member, "token": invitation.token, "insecure": invitation.insecure, "valid_ms": valid_ms});
     if quiet {
-        return output.print(&result, &format!("{}\n", invitation.token));
+        return Ok(output.print(&result, &format!("{}\n", invitation.token))?);
     }
     let (security, certificates) = if invitation.insecure {
         ("--insecure", "Start the new member with:\n\n".to_owned())
@@ -164,7 +164,7 @@ fn add(common: &Common, output: Output, valid: std::time::Duration, quiet: bool)
         );
         ("--tls-dir CERTIFICATES", first)
     };
-    output.print(
+    Ok(output.print(
         &result,
         &format!(
             "Join token for member number {}, valid once and for {}:\n\n    {}\n\n{certificates}    \
@@ -175,7 +175,7 @@ fn add(common: &Common, output: Output, valid: std::time::Duration, quiet: bool)
             invitation.token,
             invitation.token,
         ),
-    )
+    )?)
 }
 
 fn format_duration(span: std::time::Duration) -> String {

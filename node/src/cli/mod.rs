@@ -3,14 +3,12 @@
 //! `server` runs a member. `status`, `events`, `member`, `ownership`, `operation`, `secrets`, `upgrade`, `snapshot` and `debug` call a running
 //! member: locally through the socket in its data directory (see [`crate::control`]), as the member's user or root; remotely as a cloud
 //! administrator, with `clouds.yaml` or the `OS_*` variables. `doctor`, `pki`, `policy`, `recover`, `completion`, `man`, `config` and
-//! `secrets store` need no running member. The commands in `tenant` call the public REST API.
+//! `secrets store` need no running member. The commands of [`jeroboam_client`] call the public REST API.
 //!
 //! Every command takes `--json`. A failure prints one line, `jeroboam: …`, on standard error and sets the exit status ([`crate::Error::exit_code`]).
 
 mod backup;
-mod completion;
 mod configuration;
-mod credential;
 mod debug;
 mod doctor;
 mod events;
@@ -21,7 +19,6 @@ mod man;
 mod member;
 mod member_flags;
 mod operation;
-mod output;
 mod ownership;
 mod pki;
 mod policy;
@@ -30,16 +27,14 @@ mod secrets;
 mod server;
 mod snapshot;
 mod status;
-mod table;
-mod tenant;
 mod upgrade;
 
 use std::{ffi::OsString, io::Write as _, path::PathBuf};
 
-use clap::{Args, Parser, Subcommand};
-use openstack::Profile;
+use clap::{Args, CommandFactory as _, Parser, Subcommand};
+use jeroboam_client::{Selection, commands, completion, credential, environment, output::Group};
+use openstack_client::Profile;
 
-use self::output::Group;
 use crate::{
     Error,
     config::{Layers, Sources},
@@ -49,20 +44,15 @@ use crate::{
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("JEROBOAM_BUILD_COMMIT"), ")");
 
 /// Container clusters as a service, compatible with the OpenStack Magnum API.
-#[derive(Parser)]
+#[derive(Parser, derive_more::Debug)]
 #[command(name = "jeroboam", version = VERSION, propagate_version = true, max_term_width = 110)]
+// Flags may hold secrets.
+#[debug("Cli(..)")]
 struct Cli {
     #[command(flatten)]
     common: Common,
     #[command(subcommand)]
     command: Command,
-}
-
-/// Flags may hold secrets.
-impl std::fmt::Debug for Cli {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Cli").finish_non_exhaustive()
-    }
 }
 
 /// Flags shared by all commands.
@@ -88,7 +78,7 @@ enum Command {
     /// Run a member
     Server(Box<server::Server>),
     #[command(flatten)]
-    Tenant(Box<tenant::Command>),
+    Tenant(Box<commands::Command>),
     /// Check this member's configuration and cloud services, and suggest fixes
     Doctor(doctor::Doctor),
     /// Show the members, the leader, and the clusters with their owners
@@ -186,7 +176,7 @@ fn run(cli: &Cli) -> Result<u8, Error> {
     }
     match &cli.command {
         Command::Server(server) => server.run(common),
-        Command::Tenant(tenant) => return tenant.run(common),
+        Command::Tenant(tenant) => return Ok(tenant.run(common)?),
         Command::Doctor(doctor) => doctor.run(common),
         Command::Status(status) => status.run(common),
         Command::Events(events) => events.run(common),
@@ -198,11 +188,11 @@ fn run(cli: &Cli) -> Result<u8, Error> {
         Command::Policy(Group { command, output }) => command.run(common, *output),
         Command::Upgrade(Group { command, output }) => command.run(common, *output),
         Command::Snapshot(snapshot) => snapshot.run(common),
-        Command::Credential(credential) => credential.run(common),
+        Command::Credential(credential) => Ok(credential.run(common)?),
         Command::Import(Group { command, output }) => return command.run(common, *output),
         Command::Backup(backup) => backup.run(common),
         Command::Recover(recover) => recover.run(common),
-        Command::Completion(completion) => completion.run(),
+        Command::Completion(completion) => Ok(completion.run::<Common>(Cli::command())?),
         Command::Debug(Group { command, output }) => command.run(common, *output),
         Command::Man(man) => man.run(),
         Command::Config(Group { command, output }) => command.run(common, *output),
@@ -210,6 +200,20 @@ fn run(cli: &Cli) -> Result<u8, Error> {
         Command::Fault(Group { command, output }) => command.run(common, *output),
     }
     .map(|()| 0)
+}
+
+impl Selection for Common {
+    fn cloud_name(&self) -> Option<&str> {
+        self.os_cloud.as_deref()
+    }
+
+    fn has_member_flags(&self) -> bool {
+        self.data_dir.is_some() || !self.set.is_empty()
+    }
+
+    fn data_dir(&self) -> Result<Option<PathBuf>, jeroboam_client::Error> {
+        self.selects_local_member().then(|| self.directory()).transpose().map_err(|error| jeroboam_client::Error::Usage(error.to_string()))
+    }
 }
 
 impl Common {
@@ -257,19 +261,8 @@ impl Common {
     }
 }
 
-fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
-    crate::config::duration(text).ok_or_else(|| "must be a duration such as 30m, 1h".to_owned())
-}
-
-/// Returns the environment, skipping variables that are not Unicode; none of those is ours.
-fn environment() -> impl Iterator<Item = (String, String)> {
-    std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-}
-
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory as _;
-
     use super::*;
 
     #[test]

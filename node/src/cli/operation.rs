@@ -1,18 +1,18 @@
 //! `jeroboam operation`
 
+use api::orphans::Outside;
 use clap::Subcommand;
-use serde_json::json;
-
-use super::{
-    Common,
+use jeroboam_client::{
     output::Output,
     table::{coloured, table, text},
 };
+use serde_json::json;
+
+use super::Common;
 use crate::{
     Error,
     control::{Empty, OperationRow, Orphans, Request, StepRow, Successor},
 };
-use api::orphans::Outside;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Operation {
@@ -95,50 +95,50 @@ impl Operation {
             Self::List { bay, stuck, limit } => {
                 let request = Request::Operations { cluster: bay.clone(), stuck: *stuck, limit: *limit };
                 let rows: Vec<OperationRow> = common.call(&request)?;
-                output.print(&rows, &list(&rows, *limit))
+                Ok(output.print(&rows, &list(&rows, *limit))?)
             }
             Self::Show { operation } => {
                 let row: OperationRow = common.call(&Request::Operation { id: operation.clone() })?;
-                output.print(&row, &show(&row))
+                Ok(output.print(&row, &show(&row))?)
             }
             Self::Retry { operation } => {
                 let row: OperationRow = common.call(&Request::Retry { id: operation.clone() })?;
-                output.print(&row, &format!("retrying as operation {}; see: jeroboam operation show {}\n", row.id, row.id))
+                Ok(output.print(&row, &format!("retrying as operation {}; see: jeroboam operation show {}\n", row.id, row.id))?)
             }
             Self::Cancel { operation } => {
                 let row: OperationRow = common.call(&Request::Cancel { id: operation.clone() })?;
-                output.print(&row, &format!("{} of cluster {} is cancelled\n", row.kind, bay(&row)))
+                Ok(output.print(&row, &format!("{} of cluster {} is cancelled\n", row.kind, bay(&row)))?)
             }
             Self::Supersede { operation, node_count, delete: _ } => {
                 let by = node_count.map_or(Successor::Delete, Successor::Resize);
                 let row: OperationRow = common.call(&Request::Supersede { id: operation.clone(), by })?;
-                output.print(&row, &format!("superseded by a {}; see: jeroboam operation show {}\n", row.kind, row.id))
+                Ok(output.print(&row, &format!("superseded by a {}; see: jeroboam operation show {}\n", row.kind, row.id))?)
             }
             Self::Pause { operation } => {
                 let row: OperationRow = common.call(&Request::Pause { id: operation.clone(), paused: true })?;
-                output.print(&row, &format!("{} of cluster {} is paused: {}\n", row.kind, bay(&row), rollout_progress(&row)))
+                Ok(output.print(&row, &format!("{} of cluster {} is paused: {}\n", row.kind, bay(&row), rollout_progress(&row)))?)
             }
             Self::Resume { operation } => {
                 let row: OperationRow = common.call(&Request::Pause { id: operation.clone(), paused: false })?;
-                output.print(&row, &format!("{} of cluster {} is resumed: {}\n", row.kind, bay(&row), rollout_progress(&row)))
+                Ok(output.print(&row, &format!("{} of cluster {} is resumed: {}\n", row.kind, bay(&row), rollout_progress(&row)))?)
             }
             Self::ForceDelete { bay: name } => {
                 let row: OperationRow = common.call(&Request::ForceDelete { cluster: name.clone() })?;
                 let within = format_duration(row.left_ms);
-                output.print(
+                Ok(output.print(
                     &row,
                     &format!("cluster {name} will be deleted within {within}; for leftovers see: jeroboam operation show {}\n", row.id),
-                )
+                )?)
             }
             Self::ResetStatus { bay, status, reason } => {
                 let request = Request::ResetStatus { cluster: bay.clone(), status: status.clone(), reason: reason.clone() };
                 let Empty {} = common.call(&request)?;
                 let status = status.to_uppercase();
-                output.print(&json!({"cluster": bay, "status": status}), &format!("cluster {bay} is now {status}\n"))
+                Ok(output.print(&json!({"cluster": bay, "status": status}), &format!("cluster {bay} is now {status}\n"))?)
             }
             Self::Orphans { limit } => {
                 let found: Orphans = common.call(&Request::Orphans { limit: *limit })?;
-                output.print(&found, &orphans(&found))
+                Ok(output.print(&found, &orphans(&found))?)
             }
         }
     }

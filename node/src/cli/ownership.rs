@@ -5,12 +5,12 @@ use api::{
     plan::Planned,
 };
 use clap::Subcommand;
-
-use super::{
-    Common,
+use jeroboam_client::{
     output::Output,
     table::{coloured, table, text},
 };
+
+use super::Common;
 use crate::{
     Error,
     control::{Pinned, Request, Scenario},
@@ -75,7 +75,7 @@ impl Ownership {
                 if let Some(member) = member {
                     map.ownership.retain(|row| row.member == Some(*member));
                 }
-                output.print(&map, &render_map(&map, *bays))
+                Ok(output.print(&map, &render_map(&map, *bays))?)
             }
             Self::Plan { even, without, drain, limit } => {
                 let question = match (even, without, drain) {
@@ -85,22 +85,22 @@ impl Ownership {
                     _ => Scenario::Now,
                 };
                 let planned: Planned = common.call(&Request::Plan { question, limit: *limit })?;
-                output.print(&planned, &planned.text)
+                Ok(output.print(&planned, &planned.text)?)
             }
             Self::Rebalance { dry_run } => {
                 let request = if *dry_run { Request::Plan { question: Scenario::Even, limit: 40 } } else { Request::Rebalance };
                 let planned: Planned = common.call(&request)?;
                 let done = if *dry_run || planned.total == 0 { "" } else { "\nrebalancing; see: jeroboam ownership map\n" };
-                output.print(&planned, &format!("{}{done}", planned.text))
+                Ok(output.print(&planned, &format!("{}{done}", planned.text))?)
             }
             Self::Pin { bay, member } => {
                 let pinned: Pinned = common.call(&Request::Pin { bay: bay.clone(), member: Some(*member) })?;
                 let remark = pinned.remark.as_ref().map_or_else(String::new, |remark| format!("not in effect yet: {remark}\n"));
-                output.print(&pinned, &format!("cluster {} is pinned to member {member}\n{remark}", pinned.bay))
+                Ok(output.print(&pinned, &format!("cluster {} is pinned to member {member}\n{remark}", pinned.bay))?)
             }
             Self::Unpin { bay } => {
                 let pinned: Pinned = common.call(&Request::Pin { bay: bay.clone(), member: None })?;
-                output.print(&pinned, &format!("cluster {} is unpinned\n", pinned.bay))
+                Ok(output.print(&pinned, &format!("cluster {} is unpinned\n", pinned.bay))?)
             }
         }
     }

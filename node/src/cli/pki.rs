@@ -3,17 +3,18 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::Subcommand;
+use input::duration;
+use jeroboam_client::{
+    output::Output,
+    table::{print, table, text},
+};
 use model::MemberId;
 use serde::Serialize;
 use serde_json::json;
 use uuid::Uuid;
 use x509_parser::{pem::parse_x509_pem, prelude::GeneralName};
 
-use super::{
-    output::Output,
-    table::{print, table, text},
-};
-use crate::{Error, certificates, config::duration};
+use crate::{Error, certificates};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Pki {
@@ -60,10 +61,10 @@ impl Pki {
         match self {
             Self::Init { dir } => {
                 let cluster = certificates::init(dir)?;
-                output.print(&json!({"raft_group": cluster, "directory": dir.to_string_lossy()}), &format!(
+                Ok(output.print(&json!({"raft_group": cluster, "directory": dir.to_string_lossy()}), &format!(
                     "created the CA of Raft group {cluster} in {}\nkeep ca.key off the members; every member needs secrets.key; back up both\n",
                     dir.display()
-                ))
+                ))?)
             }
             Self::Member { numbers, dir, names, valid, cluster } => {
                 let mut issued = Vec::new();
@@ -76,14 +77,14 @@ impl Pki {
                     }
                     issued.push(json!({"member": number, "directory": directory}));
                 }
-                output.print(&issued, "")
+                Ok(output.print(&issued, "")?)
             }
             Self::Key { file } => {
                 certificates::create_master_key(file)?;
-                output.print(
+                Ok(output.print(
                     &json!({"file": file.to_string_lossy()}),
                     &format!("created {}; copy it to every member (secrets.key_file)\n", file.display()),
-                )
+                )?)
             }
             Self::Show { dir } => {
                 let mut rows = table(&["FILE", "NAME", "ALTERNATIVE NAMES", "ISSUER", "EXPIRES"]);
@@ -98,7 +99,7 @@ impl Pki {
                     let expires = row.expires.strftime("%Y-%m-%d").to_string();
                     rows.add_row([&row.file, &row.name, &row.alternative_names.join(", "), &row.issuer, &expires]);
                 }
-                output.print(&described, &text(&rows))
+                Ok(output.print(&described, &text(&rows))?)
             }
         }
     }

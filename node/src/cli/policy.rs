@@ -4,13 +4,13 @@ use std::fmt::Write as _;
 
 use api::policy::{DEFAULTS, Policy as Rules, Target};
 use clap::Subcommand;
-use serde_json::json;
-
-use super::{
-    Common,
+use jeroboam_client::{
     output::Output,
     table::{table, text},
 };
+use serde_json::json;
+
+use super::Common;
 use crate::{Error, config::Layers, identity};
 
 #[derive(Debug, Subcommand)]
@@ -54,7 +54,7 @@ impl Policy {
         if let Self::Sample = self {
             let rules =
                 DEFAULTS.iter().map(|rule| json!({"rule": rule.name, "check": rule.check, "description": rule.what, "routes": rule.asked}));
-            return output.print(&rules.collect::<Vec<_>>(), &sample());
+            return Ok(output.print(&rules.collect::<Vec<_>>(), &sample())?);
         }
         let config = Layers::load(&common.sources(Vec::new())?)?.policy()?;
         let rules = identity::rules(config.as_deref())?;
@@ -89,7 +89,7 @@ impl Check {
         }
         match &self.rule {
             Some(rule) if rules.allows(&caller, rule, &target) => {
-                output.print(&json!({"rule": rule, "allowed": true}), &format!("{rule}: allowed\n"))
+                Ok(output.print(&json!({"rule": rule, "allowed": true}), &format!("{rule}: allowed\n"))?)
             }
             Some(rule) => {
                 output.print(&json!({"rule": rule, "allowed": false}), "")?;
@@ -98,7 +98,7 @@ impl Check {
             None => {
                 let asked = DEFAULTS.iter().filter(|rule| !rule.asked.is_empty());
                 let allowed: Vec<_> = asked.map(|rule| rule.name).filter(|rule| rules.allows(&caller, rule, &target)).collect();
-                output.print(&allowed, &allowed.iter().fold(String::new(), |all, rule| all + rule + "\n"))
+                Ok(output.print(&allowed, &allowed.iter().fold(String::new(), |all, rule| all + rule + "\n"))?)
             }
         }
     }
@@ -114,7 +114,7 @@ fn list(rules: &Rules, output: Output) -> Result<(), Error> {
         lines.add_row([name, &check, from]);
         rows.push(json!({"rule": name, "check": check, "source": from}));
     }
-    output.print(&rows, &text(&lines))
+    Ok(output.print(&rows, &text(&lines))?)
 }
 
 fn sample() -> String {

@@ -3,6 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use clap::Args;
+use jeroboam_client::output::Output;
 use raft::{
     membership::Addresses,
     platform::{OsRandom, RandomSource as _},
@@ -11,7 +12,7 @@ use serde_json::json;
 use storage::{DataDirectory, Disk, Expect, RocksDisk, Store};
 use uuid::Uuid;
 
-use super::{Common, output::Output};
+use super::Common;
 use crate::{
     Error,
     config::Origin,
@@ -70,13 +71,13 @@ impl Recover {
                 "recovered": false, "raft_group": identity.cluster, "member": identity.member, "last_index": last, "applied_index": applied,
                 "last_term": term, "conflict": conflict,
             });
-            return self.output.print(
+            return Ok(self.output.print(
                 &found,
                 &format!(
                     "{shown} is member {} of Raft group {}; last log entry {last}, last applied entry {applied}, term {term}\n{advice}\n",
                     identity.member, identity.cluster
                 ),
-            );
+            )?);
         }
         let config = crate::config::Layers::load(&common.sources(Vec::new())?)?;
         let recorded = raft::recorded_addresses(&store).map_err(|error| Error::Directory(error.to_string()))?;
@@ -98,7 +99,7 @@ impl Recover {
         let recovered = json!({
             "recovered": true, "raft_group": cluster, "member": member.0, "last_index": last, "committed_index": committed, "peer": peer,
         });
-        self.output.print(
+        Ok(self.output.print(
             &recovered,
             &format!(
                 "{shown} is now member {member}, the only voter of the new Raft group {cluster}\n\
@@ -108,7 +109,7 @@ impl Recover {
              jeroboam pki member {member} --dir PKI --cluster {cluster}\n\n\
              Then start it, run `jeroboam member remove NUMBER` for each old member, and `jeroboam member add` for each new one.\n"
             ),
-        )
+        )?)
     }
 }
 

@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use secrets::{Keyring, Secret};
-use serde_json::json;
-
-use super::{
-    Common,
+use jeroboam_client::{
     output::Output,
     table::{table, text},
 };
+use secrets::{Keyring, Secret};
+use serde_json::json;
+
+use super::Common;
 use crate::{
     Error,
     barbican::BarbicanKeys,
@@ -48,12 +48,12 @@ impl Secrets {
         match self {
             Self::Status => {
                 let encryption: EncryptionStatus = common.call(&Request::Secrets)?;
-                output.print(&encryption, &status(&encryption))
+                Ok(output.print(&encryption, &status(&encryption))?)
             }
             Self::Rotate { unasked } => {
                 let rotated: Rotated = common.call(&Request::SecretsRotate { unasked: *unasked })?;
                 let Rotated { to, data_keys, .. } = &rotated;
-                output.print(&rotated, &format!("{data_keys} data keys rewrapped; all now use {to}; see: jeroboam secrets status\n"))
+                Ok(output.print(&rotated, &format!("{data_keys} data keys rewrapped; all now use {to}; see: jeroboam secrets status\n"))?)
             }
             Self::Reencrypt { bay } => {
                 let Reencryption { bays, kept } = common.call(&Request::SecretsReseal { bay: bay.clone() })?;
@@ -81,13 +81,13 @@ fn store(config: &Config, file: Option<&Path>, output: Output) -> Result<(), Err
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::system("failed to start the async runtime"))?;
     let stored = runtime.block_on(barbican.store(&text)).map_err(|error| Error::Keys(error.to_string()))?;
-    output.print(
+    Ok(output.print(
         &json!({"keys": stored.names()}),
         &format!(
             "Barbican has {}; running members load it within secrets.key_reload, see: jeroboam secrets status\n",
             stored.names().join(" and ")
         ),
-    )
+    )?)
 }
 
 fn numbers(members: &[u64]) -> String {

@@ -1,11 +1,11 @@
 //! `jeroboam server`
 
 use clap::Args;
+use jeroboam_client::output::Output;
 
 use super::{
     Common,
     member_flags::{Flag, MemberFlags},
-    output::Output,
 };
 use crate::{
     Error,
@@ -48,7 +48,7 @@ impl Server {
         let mut _listed = None;
         run(dev.config.clone(), || {
             _listed = dev.open_for_clients();
-            Output { json: self.json }.print(&dev.summary(), &dev.banner())
+            Ok(Output { json: self.json }.print(&dev.summary(), &dev.banner())?)
         })
     }
 

@@ -1,8 +1,9 @@
 //! `jeroboam snapshot`
 
 use clap::Args;
+use jeroboam_client::output::Output;
 
-use super::{Common, output::Output};
+use super::Common;
 use crate::{
     Error,
     control::{Request, SnapshotTaken},
@@ -18,6 +19,6 @@ pub(super) struct Snapshot {
 impl Snapshot {
     pub(super) fn run(&self, common: &Common) -> Result<(), Error> {
         let done: SnapshotTaken = common.call(&Request::Snapshot)?;
-        self.output.print(&done, &format!("snapshot at log index {}; the log begins at {}\n", done.snapshot, done.purged + 1))
+        Ok(self.output.print(&done, &format!("snapshot at log index {}; the log begins at {}\n", done.snapshot, done.purged + 1))?)
     }
 }

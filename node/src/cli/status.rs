@@ -1,12 +1,9 @@
 //! `jeroboam status`
 
 use clap::Args;
+use jeroboam_client::table::{coloured, print, table, text};
 
-use super::{
-    Common,
-    member::members,
-    table::{coloured, print, table, text},
-};
+use super::{Common, member::members};
 use crate::{
     Error,
     control::{Health, Report, Request},
@@ -31,7 +28,7 @@ impl Status {
         if self.json {
             let mut document = serde_json::json!(report);
             document["health"] = serde_json::json!(report.health());
-            return print(&(document.to_string() + "\n"));
+            return Ok(print(&(document.to_string() + "\n"))?);
         }
         print(&format!("{}\n{}\n{}", headline(&report), members(&report), bays(&report)))?;
         report.outage().map_or(Ok(()), |reason| Err(Error::Refused(format!("member {} cannot write: {reason}", report.asked))))

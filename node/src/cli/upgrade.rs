@@ -1,12 +1,12 @@
 //! `jeroboam upgrade`
 
 use clap::Subcommand;
-
-use super::{
-    Common,
+use jeroboam_client::{
     output::Output,
     table::{coloured, table, text},
 };
+
+use super::Common;
 use crate::{
     Error,
     control::{Finalized, Report, Request, UpgradeStatus},
@@ -44,7 +44,7 @@ fn status(common: &Common, output: Output) -> Result<(), Error> {
         rows.add_row(vec![member.number.to_string().into(), member.name.clone().into(), member.program.clone().into(), state]);
     }
     let headline = pending(upgrade).unwrap_or_else(|| format!("cluster version {}; no upgrade is pending\n", upgrade.cluster_version));
-    output.print(upgrade, &format!("{headline}\n{}", text(&rows)))
+    Ok(output.print(upgrade, &format!("{headline}\n{}", text(&rows)))?)
 }
 
 fn finalize(common: &Common, output: Output) -> Result<(), Error> {
@@ -55,7 +55,7 @@ fn finalize(common: &Common, output: Output) -> Result<(), Error> {
     } else {
         format!("raised the cluster version from {previous_version} to {cluster_version}\n")
     };
-    output.print(&finalized, &text)
+    Ok(output.print(&finalized, &text)?)
 }
 
 /// Describes the next step of an unfinished upgrade, if any.

@@ -7,7 +7,8 @@ use toml::de::{DeTable, DeValue};
 use super::{DEFAULTS, Error, suggest, value::Value};
 
 /// The inputs of a configuration. `Debug` omits the values, which may be secrets.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("Sources({file:?}, ..)")]
 pub struct Sources {
     /// The configuration file.
     pub file: Option<PathBuf>,
@@ -15,12 +16,6 @@ pub struct Sources {
     pub environment: Vec<(String, String)>,
     /// The key, value and name of each flag; the name is for error messages.
     pub flags: Vec<(String, String, String)>,
-}
-
-impl fmt::Debug for Sources {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sources").field("file", &self.file).finish_non_exhaustive()
-    }
 }
 
 /// The source of a value.

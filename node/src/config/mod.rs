@@ -22,7 +22,7 @@ pub use layers::{Layers, Origin, Sources};
 pub(crate) use redact::redacted;
 pub use show::show;
 pub(crate) use show::show_json;
-pub(crate) use value::{duration, is_dialable};
+pub(crate) use value::is_dialable;
 
 /// The configuration reference: every key with its default and description.
 pub const DEFAULTS: &str = include_str!("default.toml");
@@ -66,7 +66,7 @@ pub struct Config {
     /// Scheduled backups, if enabled.
     pub backup: Option<crate::backup::Schedule>,
     /// The drivers, and Keystone trusts for their clusters.
-    pub drivers: drivers::registry::Settings,
+    pub drivers: drivers::Settings,
     /// Whether Keystone users other than administrators may run privileged nodes on the Docker Engine.
     pub tenant_machines: bool,
     /// The bytes of one project's snapshots, and the clusters that this limit applies to.
@@ -195,11 +195,11 @@ pub struct Keystone {
     /// The Keystone URL given to clients.
     pub advertised: String,
     /// The service credentials.
-    pub credentials: openstack::Credentials,
+    pub credentials: openstack_client::Credentials,
     /// The region of the catalog endpoints.
     pub region: Option<String>,
     /// The interface of the catalog endpoints.
-    pub interface: openstack::Interface,
+    pub interface: openstack_client::Interface,
     /// Additional CA certificates, as PEM.
     pub authorities: Option<Vec<u8>>,
     /// Token cache and timeout settings.
@@ -231,7 +231,7 @@ pub struct Cluster {
     /// Additional peer addresses to try when joining.
     pub join: Vec<String>,
     /// The join token, from `token` or `token_file`.
-    pub token: Option<openstack::Secret>,
+    pub token: Option<openstack_client::Secret>,
     /// Become a voter automatically after joining.
     pub promote: bool,
     /// Raise the cluster version without `jeroboam upgrade finalize`.
@@ -296,7 +296,9 @@ pub struct Audit {
 }
 
 /// A receiver of audit records.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+// Omits the token and the URL, which often contains a secret too.
+#[debug("AuditWebhook({timeout:?}, ..)")]
 pub struct AuditWebhook {
     /// The URL to post to.
     pub url: String,
@@ -304,13 +306,6 @@ pub struct AuditWebhook {
     pub timeout: Duration,
     /// The bearer token.
     pub token: Option<String>,
-}
-
-/// Omits the token and the URL, which often contains a secret too.
-impl std::fmt::Debug for AuditWebhook {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("AuditWebhook").field("timeout", &self.timeout).finish_non_exhaustive()
-    }
 }
 
 /// A file of audit records.

@@ -22,7 +22,7 @@ use model::version::Coverage;
 
 use super::{
     Audit, AuditFile, AuditWebhook, Cluster, Conductor, Config, Error, Events, Format, Layers, Log, Member, Peer, Runtime, Secrets, Stop,
-    value::{self, Value, is_address},
+    value::{Value, is_address},
 };
 
 /// The longest accepted duration. Longer ones are mistakes and could overflow an `Instant`.
@@ -36,7 +36,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         member: read.member()?,
         api: read.api()?,
         quotas: read.quotas()?,
-        drivers: drivers::registry::Settings {
+        drivers: drivers::Settings {
             trusts: read.trusts(keystone.as_ref())?,
             local: read.optional("drivers.docker.endpoint", Reader::docker_endpoint)?,
             openstack: read.optional("drivers.openstack.auth_url", Reader::openstack)?,
@@ -140,7 +140,7 @@ impl Reader<'_> {
         if bootstrap && token.is_some() {
             return Err(self.invalid("cluster.bootstrap", "and a join token exclude each other"));
         }
-        let token = token.map(|token| openstack::Secret::new(token.trim_start_matches('\u{feff}').trim()));
+        let token = token.map(|token| openstack_client::Secret::new(token.trim_start_matches('\u{feff}').trim()));
         let (promote, auto_finalize) = (self.flag("cluster.promote")?, self.flag("cluster.auto_finalize")?);
         Ok(Cluster { bootstrap, record_dir: self.path("cluster.record_dir")?, keep_record: true, join, token, promote, auto_finalize })
     }
@@ -360,7 +360,7 @@ impl Reader<'_> {
     fn duration(&self, key: &str) -> Result<Duration, Error> {
         let text = self.text(key)?;
         let invalid = || self.invalid(key, &format!("must be a duration such as \"150ms\" or \"5s\", not {text:?}"));
-        let duration = value::duration(text).ok_or_else(invalid)?;
+        let duration = input::duration(text).ok_or_else(invalid)?;
         if duration > MAX_DURATION {
             return Err(self.invalid(key, "must be at most 365 days"));
         }
@@ -461,11 +461,11 @@ mod tests {
         let password = [("keystone.username", "jeroboam"), ("keystone.password", "pw")];
         let keystone = load(&[common, password].concat()).unwrap().keystone.unwrap();
         assert_eq!(keystone.advertised, "http://k:5000/v3");
-        assert!(matches!(keystone.credentials, openstack::Credentials::Password { .. }), "{keystone:?}");
+        assert!(matches!(keystone.credentials, openstack_client::Credentials::Password { .. }), "{keystone:?}");
         assert!(!format!("{keystone:?}").contains("pw"));
         let application = [("keystone.application_credential_id", "i"), ("keystone.application_credential_secret", "s")];
         let keystone = load(&[common, application].concat()).unwrap().keystone.unwrap();
-        assert!(matches!(keystone.credentials, openstack::Credentials::Application { .. }), "{keystone:?}");
+        assert!(matches!(keystone.credentials, openstack_client::Credentials::Application { .. }), "{keystone:?}");
         let both = [common.as_slice(), &password, &[("api.tokens", "/tmp/tokens")]].concat();
         assert!(load(&both).unwrap_err().contains("exclude each other"));
         let without = load(&[common[0], common[1], ("keystone.username", "jeroboam")]).unwrap_err();
@@ -520,13 +520,13 @@ mod tests {
             flags.push((key, value));
         }
         let heat = load(&flags).unwrap().drivers.heat.unwrap();
-        assert!(matches!(heat.credentials, openstack::Credentials::Password { .. }));
+        assert!(matches!(heat.credentials, openstack_client::Credentials::Password { .. }));
         assert!(!format!("{heat:?}").contains("package"), "secrets are not shown: {heat:?}");
         flags.push(("drivers.heat.application_credential", "c1"));
         assert!(load(&flags).unwrap_err().contains("application_credential_secret_file"));
         flags.push(("drivers.heat.application_credential_secret_file", secret));
         let heat = load(&flags).unwrap().drivers.heat.unwrap();
-        assert!(matches!(heat.credentials, openstack::Credentials::Application { ref id, .. } if id == "c1"));
+        assert!(matches!(heat.credentials, openstack_client::Credentials::Application { ref id, .. } if id == "c1"));
         flags.push(("drivers.heat.auth_url", "cloud.example"));
         assert!(load(&flags).unwrap_err().contains("including the version"));
     }
@@ -534,7 +534,7 @@ mod tests {
     #[test]
     fn join_token_is_never_shown() {
         let config = load(&[("peer.insecure", "true"), ("cluster.token", "geheim")]).unwrap();
-        assert_eq!(config.cluster.token.as_ref().map(openstack::Secret::expose), Some("geheim"));
+        assert_eq!(config.cluster.token.as_ref().map(openstack_client::Secret::expose), Some("geheim"));
         assert!(!format!("{config:?}").contains("geheim"));
     }
 

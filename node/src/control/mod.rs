@@ -25,7 +25,6 @@ pub(crate) use client::{decode_reply, has_socket, send};
 pub use handler::ControlHandler;
 pub use listen::ControlSocket;
 pub use remote::call_cloud;
-pub(crate) use remote::{MEMBERS, OPTION_TYPES, cloud_runtime};
 pub use report::{METHOD, encode_local_status};
 pub use wire::{
     ClusterRow, Digest, Empty, EncryptionStatus, EventPage, EventQuery, EventRow, FailedAttemptRow, Finalized, Invitation, KeyRow,

@@ -256,7 +256,9 @@ impl fmt::Debug for Reply {
 pub struct Empty {}
 
 /// A join token for one new member.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, derive_more::Debug)]
+// Omits the token.
+#[debug("Invitation({member:?}, {insecure:?}, ..)")]
 pub struct Invitation {
     /// The token.
     pub token: String,
@@ -264,13 +266,6 @@ pub struct Invitation {
     pub member: u64,
     /// Whether members connect without TLS.
     pub insecure: bool,
-}
-
-/// Omits the token.
-impl fmt::Debug for Invitation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Ticket").field("member", &self.member).field("insecure", &self.insecure).finish_non_exhaustive()
-    }
 }
 
 /// The result of taking a snapshot.

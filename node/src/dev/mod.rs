@@ -1,7 +1,5 @@
 //! `jeroboam server --dev`: a single member for trying the API, with generated credentials, on loopback only.
 
-pub(crate) mod registry;
-
 use std::{
     fs::{DirBuilder, OpenOptions},
     io::Write as _,
@@ -11,14 +9,16 @@ use std::{
     time::Duration,
 };
 
+use jeroboam_client::{
+    api::{Api, Request},
+    dev_servers,
+};
 use raft::platform::{OsRandom, RandomSource as _};
 use serde_json::json;
 use tempfile::{NamedTempFile, TempDir};
 
 use crate::{
-    Error,
-    api_client::{Api, Request},
-    certificates,
+    Error, certificates,
     config::{self, Config, Layers, Origin, Sources},
 };
 
@@ -43,7 +43,7 @@ const RESERVED: [&str; 8] = [
 #[derive(Debug)]
 pub(crate) struct DevServer {
     pub(crate) config: Config,
-    token: openstack::Secret,
+    token: openstack_client::Secret,
     temporary: Option<TempDir>,
     is_new: bool,
 }
@@ -84,7 +84,7 @@ impl DevServer {
             )));
         }
         let (is_new, token) = (!files.exists(), credentials(&files)?);
-        Ok(Self { config, token: openstack::Secret::new(&token), temporary, is_new })
+        Ok(Self { config, token: openstack_client::Secret::new(&token), temporary, is_new })
     }
 
     fn url(&self) -> String {
@@ -99,8 +99,8 @@ impl DevServer {
             scope.spawn(|| self.check_docker().unwrap_or_else(warn));
             scope.spawn(|| self.add_templates().unwrap_or_else(|error| warn(format!("failed to create the templates: {error}"))));
         });
-        let entry = |data_dir| registry::Entry { url: self.url(), token: self.token.expose().to_owned(), data_dir };
-        let listed = self.config.member.data_dir.canonicalize().and_then(|data_dir| registry::add(&entry(data_dir)));
+        let entry = |data_dir| dev_servers::Entry { url: self.url(), token: self.token.expose().to_owned(), data_dir };
+        let listed = self.config.member.data_dir.canonicalize().and_then(|data_dir| dev_servers::add(&entry(data_dir)));
         listed.map_err(|error| warn(format!("commands will need --url and OS_TOKEN to find this server: {error}"))).ok()
     }
 
@@ -109,16 +109,16 @@ impl DevServer {
             return Ok(());
         }
         let api = Api::with_token(self.token.expose(), &[self.url()], Duration::from_secs(10))?;
-        TEMPLATES.into_iter().try_for_each(|[name, coe, image]| {
+        Ok(TEMPLATES.into_iter().try_for_each(|[name, coe, image]| {
             let template = json!({"name": name, "coe": coe, "driver": "local", "image_id": image});
             api.send(&Request::new(http::Method::POST, &["clustertemplates"])?.json(template)).map(drop)
-        })
+        })?)
     }
 
     fn check_docker(&self) -> Result<(), String> {
         let Some(endpoint) = &self.config.drivers.local else { return Ok(()) };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
-        let version = async { drivers::docker::Client::new(endpoint)?.version().await };
+        let version = async { drivers_engines::docker::Client::new(endpoint)?.version().await };
         let cause = match runtime.block_on(async { tokio::time::timeout(DOCKER_TIMEOUT, version).await }) {
             Ok(Ok(_)) => return Ok(()),
             Ok(Err(error)) => error.to_string(),

@@ -57,15 +57,11 @@ pub(crate) struct LocalPeer {
 }
 
 /// The discovery port. It answers only while [`Discovery::serve_during`] or [`run`] is polled.
+#[derive(derive_more::Debug)]
+#[debug("Discovery({:?}, ..)", local.peers)]
 pub(crate) struct Discovery {
     local: Arc<LocalPeer>,
     serving: BoxFuture<'static, Infallible>,
-}
-
-impl std::fmt::Debug for Discovery {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Discovery").field("peers", &self.local.peers).finish_non_exhaustive()
-    }
 }
 
 impl Discovery {

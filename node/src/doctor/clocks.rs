@@ -2,7 +2,7 @@
 //! validity of certificates and tokens do.
 
 use http::header::DATE;
-use openstack::HttpResponse;
+use openstack_client::HttpResponse;
 
 use super::Finding;
 use crate::control::Report;

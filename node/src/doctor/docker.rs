@@ -1,6 +1,6 @@
 //! Checks the Docker Engine of the `local` driver.
 
-use drivers::docker::Client;
+use drivers_engines::docker::Client;
 
 use super::Finding;
 use crate::config::Config;

@@ -2,9 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::heat::Settings;
+use drivers_heat::Settings;
 use http::{Method, StatusCode};
-use openstack::{Error, HttpTransport, Limits, Session, Target, Token, trust};
+use openstack_client::{Error, HttpTransport, Limits, Session, Target, Token, trust};
 use serde_json::{Value, json};
 
 use super::Finding;

@@ -1,6 +1,6 @@
 //! Checks that at least one image has the `os_distro` property. A template whose image lacks it is rejected.
 
-use openstack::{Error, Session, Target, glance::Image};
+use openstack_client::{Error, Session, Target, glance::Image};
 use serde::Deserialize;
 
 use super::Finding;

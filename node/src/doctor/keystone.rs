@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use openstack::{Error, Granted, Session, Token};
+use openstack_client::{Error, Granted, Session, Token};
 
 use super::Finding;
 use crate::{config, identity};

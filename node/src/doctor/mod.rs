@@ -15,7 +15,7 @@ mod images;
 mod keys;
 mod keystone;
 mod member;
-mod native;
+mod openstack;
 mod services;
 mod start;
 mod trustees;
@@ -23,7 +23,7 @@ mod trustees;
 use std::{future::Future, time::Duration};
 
 use futures::future::{LocalBoxFuture, join_all};
-use openstack::{Session, Target};
+use openstack_client::{Session, Target};
 use raft::platform::{OsWallClock, WallClock as _};
 use tokio::time::timeout;
 
@@ -102,8 +102,8 @@ async fn native_cloud(config: &Config) -> CheckResult {
     for (service, without) in [(Target::CINDER, "nodes cannot have volumes"), (Target::OCTAVIA, "clusters can have only one master")] {
         findings.extend(services::check(&session, &[service], Requirement::Optional { without }).await.0);
     }
-    findings.extend([native::projects(&session, &granted.token.user.name).await, native::join_route(settings).await]);
-    findings.extend(native::snapshot_store(settings).await);
+    findings.extend([openstack::projects(&session, &granted.token.user.name).await, openstack::join_route(settings).await]);
+    findings.extend(openstack::snapshot_store(settings).await);
     (findings, clocks)
 }
 

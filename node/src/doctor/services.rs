@@ -3,7 +3,7 @@
 use api::LookupService;
 use futures::future::join_all;
 use http::Method;
-use openstack::{Error, Session, Target};
+use openstack_client::{Error, Session, Target};
 use raft::platform::{OsWallClock, WallClock as _};
 
 use super::{CheckResult, Finding, clocks::Clock};

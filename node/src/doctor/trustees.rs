@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use drivers::trust::Settings;
-use openstack::{Error, HttpTransport, Limits, Session, trust};
+use drivers_core::trust::Settings;
+use openstack_client::{Error, HttpTransport, Limits, Session, trust};
 
 use super::Finding;
 

@@ -50,7 +50,7 @@ impl Import {
         }
     }
 
-    async fn copy(&self, report: &mut Report) -> Result<(), openstack::Error> {
+    async fn copy(&self, report: &mut Report) -> Result<(), openstack_client::Error> {
         let templates = self.magnum.list("/clustertemplates?", "clustertemplates", "uuid").await?;
         let quotas = self.magnum.list("/quotas?all_tenants=True&", "quotas", "id").await?;
         let mut drivers = BTreeMap::new();
@@ -77,14 +77,16 @@ impl Import {
     }
 
     /// Imports one object. An error is a failure that would hit the following objects too.
-    async fn send(&self, kind: &str, object: Object) -> Result<Outcome, openstack::Error> {
+    async fn send(&self, kind: &str, object: Object) -> Result<Outcome, openstack_client::Error> {
         match self.jeroboam.post(&format!("/jeroboam/import/{kind}"), &Value::Object(object), self.dry_run).await {
             Ok(answer) => serde_json::from_value(Value::Object(answer)).map_err(|error| self.jeroboam.invalid(error.to_string())),
             // Nothing that a template refers to gives 404, so the route is missing.
-            Err(openstack::Error::Refused { status: 404, .. }) if kind == "clustertemplate" => {
+            Err(openstack_client::Error::Refused { status: 404, .. }) if kind == "clustertemplate" => {
                 Err(self.jeroboam.invalid("this member cannot import; upgrade it".to_owned()))
             }
-            Err(openstack::Error::Refused { status: 400 | 403 | 404 | 409 | 413, message, .. }) => Ok(Outcome::Refused { reason: message }),
+            Err(openstack_client::Error::Refused { status: 400 | 403 | 404 | 409 | 413, message, .. }) => {
+                Ok(Outcome::Refused { reason: message })
+            }
             Err(error) => Err(error),
         }
     }

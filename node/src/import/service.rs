@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, Method};
-use openstack::{Error, Session, Target};
+use openstack_client::{Error, Session, Target};
 use serde_json::{Map, Value};
 
 /// An object as the API shows it.
@@ -32,7 +32,7 @@ pub(crate) struct Service {
 impl Service {
     /// `name` appears in errors.
     pub(crate) fn new(name: &'static str, session: Session) -> Self {
-        Self { session, target: Target { name, ..crate::control::MEMBERS } }
+        Self { session, target: Target { name, ..jeroboam_client::api::MEMBERS } }
     }
 
     pub(super) async fn get(&self, path: &str) -> Result<Object, Error> {

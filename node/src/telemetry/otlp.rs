@@ -13,7 +13,7 @@ use std::{
 
 use api::exposition::{self, Name::New};
 use http::{HeaderValue, StatusCode, header};
-use openstack::{HttpResponse, HttpTransport, Limits, Secret, Transport as _};
+use openstack_client::{HttpResponse, HttpTransport, Limits, Secret, Transport as _};
 use raft::{Handle, platform::Platform};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;

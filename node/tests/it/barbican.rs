@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use openstack::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, User, barbican};
+use openstack_client::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, User, barbican};
 use serde_json::{Value, json};
 use testkit::backend::{
     Backend,
@@ -178,7 +178,7 @@ async fn real_cloud_serves_keys_like_the_mock() {
     };
     let password = std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").unwrap();
     let cloud = Cloud { url, user: "demo".to_owned(), password, keys: format!("it-{}", std::process::id()) };
-    if let Err(error @ openstack::Error::NoEndpoint { .. }) = barbican::named(&cloud.session(), &cloud.keys).await {
+    if let Err(error @ openstack_client::Error::NoEndpoint { .. }) = barbican::named(&cloud.session(), &cloud.keys).await {
         println!("SKIPPED: {error}; `cargo xtask openstack up barbican` starts it");
         return;
     }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use http::Method;
-use openstack::{Environment, Limits, Profile, Session, Target};
+use openstack_client::{Environment, Limits, Profile, Session, Target};
 use serde_json::{Value, json};
 
 use crate::{Member, complaint, jeroboam, run, said};

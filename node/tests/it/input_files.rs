@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use node::config::{Config, Sources};
-use openstack::Credentials;
+use openstack_client::Credentials;
 
 use crate::{Member, complaint, run, said};
 

@@ -11,7 +11,8 @@ use uuid::Uuid;
 use crate::Error;
 
 /// A single-use credential with which a new member joins the Raft group.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("JoinToken({cluster:?}, {member:?}, ..)")]
 pub struct JoinToken {
     /// The id of the Raft group.
     pub cluster: Uuid,
@@ -62,12 +63,6 @@ impl fmt::Display for JoinToken {
             contacts: self.contacts.iter().map(|(member, address)| (member.0, address.clone())).collect(),
         };
         write!(f, "{TOKEN_PREFIX}{}", BASE64.encode(record.encode_to_vec()))
-    }
-}
-
-impl fmt::Debug for JoinToken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("JoinToken").field("cluster", &self.cluster).field("member", &self.member).finish_non_exhaustive()
     }
 }
 

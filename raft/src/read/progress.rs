@@ -16,7 +16,8 @@ use tokio::sync::oneshot;
 /// A callback that runs when an index has been applied.
 pub(crate) type Reached = Box<dyn FnOnce(u64) + Send>;
 
-#[derive(Default)]
+#[derive(Default, derive_more::Debug)]
+#[debug("Progress({applied:?}, ..)")]
 pub(crate) struct Progress {
     applied: AtomicU64,
     waiting: Mutex<Waiting>,
@@ -28,12 +29,6 @@ struct Waiting {
     reached: BTreeMap<(u64, u64), Reached>,
     /// The arrival number of the next waiter.
     next_id: u64,
-}
-
-impl std::fmt::Debug for Progress {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Progress").field("applied", &self.applied).finish_non_exhaustive()
-    }
 }
 
 impl Progress {

@@ -19,7 +19,8 @@ pub enum Consistency {
 }
 
 /// The result of a read.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Reading({index:?}, {age:?}, ..)")]
 pub struct Reading {
     /// The rows.
     pub view: SharedView,
@@ -27,10 +28,4 @@ pub struct Reading {
     pub index: u64,
     /// The maximum staleness: the time since the leader last confirmed that this member was up to date. Zero for a linearizable read.
     pub age: Duration,
-}
-
-impl std::fmt::Debug for Reading {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Reading").field("index", &self.index).field("age", &self.age).finish_non_exhaustive()
-    }
 }

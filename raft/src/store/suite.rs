@@ -35,32 +35,30 @@ async fn open(disk: Arc<dyn Disk>) -> (LogStore, StateMachine) {
     (LogStore::new(shared.clone()), StateMachine::new(shared, snapshots).unwrap().with_gaps())
 }
 
-struct OnRocks;
-
-impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for OnRocks {
-    async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<Types>> {
-        let directory = tempfile::tempdir().unwrap();
-        let (log, machine) = open(RocksDisk::open(directory.path().join("data")).unwrap()).await;
-        Ok((directory, log, machine))
-    }
+/// One type for both disks, because the suite is generic and takes long to compile.
+enum Builder {
+    RocksDb,
+    Simulated,
 }
 
-struct OnSimulatedDisk;
-
-impl StoreBuilder<Types, LogStore, StateMachine, SimDisk> for OnSimulatedDisk {
-    async fn build(&self) -> Result<(SimDisk, LogStore, StateMachine), StorageError<Types>> {
-        let disk = SimDisk::new(7);
-        let (log, machine) = open(disk.attach()).await;
-        Ok((disk, log, machine))
+impl StoreBuilder<Types, LogStore, StateMachine, (TempDir, SimDisk)> for Builder {
+    async fn build(&self) -> Result<((TempDir, SimDisk), LogStore, StateMachine), StorageError<Types>> {
+        let (directory, simulated) = (tempfile::tempdir().unwrap(), SimDisk::new(7));
+        let disk: Arc<dyn Disk> = match self {
+            Self::RocksDb => RocksDisk::open(directory.path().join("data")).unwrap(),
+            Self::Simulated => simulated.attach(),
+        };
+        let (log, machine) = open(disk).await;
+        Ok(((directory, simulated), log, machine))
     }
 }
 
 #[tokio::test]
 async fn the_suite_passes_on_rocksdb() {
-    Suite::test_all(OnRocks).await.unwrap();
+    Suite::test_all(Builder::RocksDb).await.unwrap();
 }
 
 #[tokio::test]
 async fn the_suite_passes_on_the_simulated_disk() {
-    Suite::test_all(OnSimulatedDisk).await.unwrap();
+    Suite::test_all(Builder::Simulated).await.unwrap();
 }

@@ -29,7 +29,7 @@ use crate::{
     transport::{
         connect::{self, Target},
         method,
-        raw::Raw,
+        raw::RawCodec,
         tls,
     },
     types::StoredMembership,
@@ -246,7 +246,7 @@ impl Peers {
         with_timeout(within, async {
             let mut grpc = self.grpc(to).await?;
             let request = self.with_headers(to.member, body);
-            let response = grpc.unary(request, PathAndQuery::from_static(path), Raw).await;
+            let response = grpc.unary(request, PathAndQuery::from_static(path), RawCodec).await;
             Ok(self.observe(response)?.into_inner())
         })
         .await
@@ -263,7 +263,7 @@ impl Peers {
         with_timeout(within, async {
             let mut grpc = self.grpc(to).await?;
             let request = self.with_headers(to.member, messages);
-            let response = grpc.client_streaming(request, PathAndQuery::from_static(path), Raw).await;
+            let response = grpc.client_streaming(request, PathAndQuery::from_static(path), RawCodec).await;
             Ok(self.observe(response)?.into_inner())
         })
         .await
@@ -280,7 +280,7 @@ impl Peers {
         with_timeout(within, async {
             let mut grpc = self.grpc(to).await?;
             let request = self.with_headers(to.member, messages);
-            let response = grpc.streaming(request, PathAndQuery::from_static(path), Raw).await;
+            let response = grpc.streaming(request, PathAndQuery::from_static(path), RawCodec).await;
             Ok(self.observe(response)?.into_inner())
         })
         .await

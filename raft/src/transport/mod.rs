@@ -15,7 +15,7 @@ pub mod handler;
 mod network;
 pub(crate) mod poll;
 mod raft_server;
-mod raw;
+pub(crate) mod raw;
 mod rpc_stream;
 mod server;
 mod snapshot;

@@ -39,7 +39,7 @@ use crate::{
         calls,
         client::{ADDRESS, CLUSTER, FOUNDING, FROM, TO, WRONG_RECIPIENT},
         method, raft_server,
-        raw::Raw,
+        raw::RawCodec,
         snapshot, tls,
     },
     write::forward,
@@ -172,7 +172,7 @@ impl Service<http::Request<Incoming>> for ConnectionService {
                 Err(status) => return Ok(status.into_http()),
             };
             let max = service.server.max_message;
-            let mut grpc = Grpc::new(Raw).max_decoding_message_size(max).max_encoding_message_size(max);
+            let mut grpc = Grpc::new(RawCodec).max_decoding_message_size(max).max_encoding_message_size(max);
             let path = request.uri().path().to_owned();
             let handler = tower::service_fn(move |messages: Request<Streaming<Bytes>>| {
                 let (service, path) = (service.clone(), path.clone());

@@ -62,11 +62,8 @@ pub(crate) fn settings() -> Settings {
     }
 }
 
-/// A port below the range of outgoing connections, which could take it while the member is down. Other test binaries use other ranges.
 fn free_address() -> String {
-    static NEXT: AtomicU64 = AtomicU64::new(0);
-    let next = |_| format!("127.0.0.1:{}", 12_500 + (u64::from(std::process::id()) * 131 + NEXT.fetch_add(1, Ordering::Relaxed)) % 2_500);
-    (0..2_500).map(next).find(|address| std::net::TcpListener::bind(address).is_ok()).unwrap()
+    format!("127.0.0.1:{}", testkit::process::free_port().unwrap())
 }
 
 impl Cluster {

@@ -15,21 +15,23 @@ mod faults;
 mod handle;
 mod table;
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
 
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::disk::Disk;
-use crate::engine::Family;
-use crate::error::Error;
-use crate::lock::lock;
-use crate::sim::handle::Handle;
-use crate::sim::table::Table;
-
 pub use crate::sim::faults::{CrashKeeps, Faults};
+use crate::{
+    disk::Disk,
+    engine::Family,
+    error::Error,
+    lock::lock,
+    sim::{handle::Handle, table::Table},
+};
 
 /// A simulated disk. Clones are the same disk.
 #[derive(Clone)]
@@ -160,20 +162,6 @@ impl SimDisk {
         }
         let seen = Arc::make_mut(&mut table.now).family_mut(family).get_mut(key);
         seen.map(|cell| cell.corrupt(bit)).is_some()
-    }
-
-    /// Permanently flips one bit of a file. Returns whether the file exists and is not empty.
-    pub fn rot_file(&self, path: &str) -> bool {
-        let mut world = lock(&self.world);
-        let position: usize = world.rng.random_range(0..usize::MAX);
-        let Some(file) = world.files.get_mut(path).filter(|file| !file.now.is_empty()) else { return false };
-        for bytes in [Some(&mut file.now), file.durable.as_mut()].into_iter().flatten() {
-            let position = position % bytes.len().max(1);
-            if let Some(byte) = bytes.get_mut(position) {
-                *byte ^= 1;
-            }
-        }
-        true
     }
 
     /// Returns the number of batches that a crash could lose, across all engines.

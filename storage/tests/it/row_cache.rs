@@ -1,7 +1,7 @@
 //! Reads through the row cache equal those of tables in memory: after evictions and restarts, and in old views.
 
 use model::{KeyRange, MemoryTables, Tables, View, Visit};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::fixture::{create, mark, on_both, open};

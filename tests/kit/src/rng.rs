@@ -4,7 +4,7 @@
 //! interleaving: the members are real processes.
 
 use rand::{
-    Rng, RngCore, SeedableRng,
+    Rng, RngExt, SeedableRng,
     seq::{IndexedRandom, SliceRandom},
 };
 use rand_chacha::ChaCha8Rng;

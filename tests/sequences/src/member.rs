@@ -12,10 +12,12 @@ use api::{App, Identity, Lookups, Policy, Tokens};
 use axum::{Router, body::Body};
 use bytes::Bytes;
 use conductor::Conductor;
-use drivers::{Registry, cloud, kubernetes::KubernetesConnector, native, trust};
+use drivers_cloud as cloud;
+use drivers_core::{Registry, trust};
+use drivers_engines::kubernetes::KubernetesConnector;
 use http_body_util::BodyExt;
 use model::{Command, command};
-use openstack::{Credentials, DomainRef, Scope, Session, User};
+use openstack_client::{Credentials, DomainRef, Scope, Session, User};
 use raft::{
     Addresses, Boot, backup,
     platform::{BoxedIo, Executor, Listener, Network, Platform, RandomSource},
@@ -106,7 +108,7 @@ fn addresses() -> Addresses {
 fn credentials(name: &str) -> Credentials {
     Credentials::Password {
         user: User::Id(name.to_owned()),
-        password: openstack::Secret::new(PASSWORD),
+        password: openstack_client::Secret::new(PASSWORD),
         scope: Scope::Project(name.to_owned()),
     }
 }
@@ -148,7 +150,7 @@ impl Installation {
     fn trusts(&self) -> trust::Keystone {
         let domain = DomainRef::Id("trustees".to_owned());
         let user = User::Name { name: "trustee-admin".to_owned(), domain: domain.clone() };
-        let administrator = Credentials::Password { user, password: openstack::Secret::new(PASSWORD), scope: Scope::Domain(domain) };
+        let administrator = Credentials::Password { user, password: openstack_client::Secret::new(PASSWORD), scope: Scope::Domain(domain) };
         let (auth_url, roles) = (AUTH_URL.to_owned(), vec!["member".to_owned()]);
         trust::Keystone::with_transport(
             trust::Settings { auth_url, public_url: None, administrator, roles, authorities: None },
@@ -171,7 +173,7 @@ impl Installation {
         let cloud = cloud::settings::Settings {
             auth_url: AUTH_URL.to_owned(),
             region: None,
-            interface: openstack::Interface::Public,
+            interface: openstack_client::Interface::Public,
             credentials: credentials("demo"),
             tenant_projects: true,
             trust_nodes: trust::Recipients::AsNeeded,
@@ -181,20 +183,20 @@ impl Installation {
             api_cidr: "192.0.2.0/24".to_owned(),
             addons: cloud::addons::Catalog::default(),
         };
-        let settings = native::Settings {
+        let settings = drivers_openstack::Settings {
             cloud,
             join_url: "https://member.test/v1/join".to_owned(),
             autoscaler_address: None,
-            snapshots: Some(native::Store::Directory(self.snapshots.path().to_owned())),
+            snapshots: Some(drivers_openstack::Store::Directory(self.snapshots.path().to_owned())),
             tunnels: false,
             exempts_new_nodes: true,
             boot_timeout: Duration::from_secs(60),
             requests_per_second: NonZeroU32::MAX,
             concurrent_requests: 1000.try_into()?,
         };
-        let registry = Registry::new()
+        let registry = Registry::new(drivers::CATALOG)
             .with_trusts(Arc::new(self.trusts()))
-            .with_provisioner(native::NAME, native::with_transport(settings, self.site.clone())?);
+            .with_provisioner(drivers_openstack::NAME, drivers_openstack::with_transport(settings, self.site.clone())?);
         Ok(registry.with_connector("kubernetes", Arc::new(KubernetesConnector::default())).with_dialer(Arc::new(self.site.clone())))
     }
 
@@ -222,7 +224,7 @@ impl Installation {
 
         let lookups =
             Lookups::new(Session::new(AUTH_URL, credentials("admin"), Arc::new(self.site.clone())), api::LookupSettings::default());
-        let (catalog, lookups) = (drivers::registry::CATALOG, Some(Arc::new(lookups)));
+        let (catalog, lookups) = (drivers::CATALOG, Some(Arc::new(lookups)));
         let settings = api::Settings { catalog, keyring, lookups, snapshots: true, trusts: true, ..Default::default() };
         let token =
             |name, role| format!("[[token]]\ntoken = '{name}'\nproject_id = '{name}'\nuser_id = '{name}'\nroles = ['{role}', 'reader']\n");

@@ -11,7 +11,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use drivers::{
+use drivers_core::{
     Connector, DesiredCluster, DesiredContainer, Engine, Error, Mark, ObservedContainer, ObservedEngine, ObservedNode, Phase, Progress,
     Provisioned, Provisioner, Registry,
 };
@@ -20,7 +20,7 @@ use model::{
     container::ContainerStatus,
     id::{ClusterId, ContainerId},
 };
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 /// One call as it took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,7 +127,7 @@ impl Cloud {
     /// Drivers that act on this world.
     pub fn registry(&self) -> Registry {
         let this = Arc::new(self.clone());
-        Registry::new().with_provisioner("local", Arc::clone(&this) as Arc<dyn Provisioner>).with_connector("swarm", this)
+        Registry::new(drivers::CATALOG).with_provisioner("local", Arc::clone(&this) as Arc<dyn Provisioner>).with_connector("swarm", this)
     }
 
     fn world(&self) -> MutexGuard<'_, World> {

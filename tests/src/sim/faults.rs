@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use storage::sim::CrashKeeps;
 use turmoil::Sim;
 

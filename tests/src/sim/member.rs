@@ -11,7 +11,7 @@ use raft::{
     Addresses, Boot, JoinToken, Member, Settings,
     platform::{Executor, Platform, RandomSource, WallClock},
 };
-use rand::{RngCore, SeedableRng, rngs::StdRng};
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use storage::{Store, directory::Expect};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -197,7 +197,7 @@ async fn whole(world: World, handle: raft::Handle, position: usize) {
     let drivers = registry.names();
     let conductor = Conductor::new(handle.clone(), registry, conductor::Settings::default(), handle.platform().rng.clone());
     handle.serve(conductor.answers());
-    let api = api::Settings { catalog: drivers::registry::CATALOG, ..api::Settings::default() };
+    let api = api::Settings { catalog: drivers::CATALOG, ..api::Settings::default() };
     let app = App::new(handle.clone(), Identity::Tokens(Arc::new(tokens())), Policy::default(), api);
     let doorman = async {
         if position == 0 {

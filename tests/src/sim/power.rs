@@ -18,7 +18,7 @@ use model::{
     template::{Template, TemplateSpec},
 };
 use raft::{Handle, Write};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use storage::sim::CrashKeeps;
 use tokio::time::Instant;
 

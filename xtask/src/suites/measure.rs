@@ -13,7 +13,8 @@ pub(crate) fn bench(arguments: &[&str]) -> Result<()> {
             .map(|()| files::target("release/jeroboam"))?,
     };
     // The load generator is optimised in the dev profile too.
-    cargo::build(&["bench"])?;
+    // These share the cores with the servers that a benchmark measures.
+    cargo::build_optimized("bench", "fleet load", &["--config=profile.dev.package.'*'.opt-level=1"])?;
     run(&member, arguments)?;
     // Magnum's services would disturb the other benchmarks.
     if arguments.is_empty() { run(&member, &["peer"]) } else { Ok(()) }

@@ -10,6 +10,7 @@ pub(crate) mod installation;
 pub(crate) mod integrations;
 pub(crate) mod lint;
 pub(crate) mod measure;
+mod nextest;
 pub(crate) mod recordings;
 pub(crate) mod test;
 pub(crate) mod virtual_machine;

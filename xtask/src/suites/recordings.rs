@@ -48,8 +48,7 @@ pub(crate) fn compatibility(commit: &str) -> Result<()> {
     cmd!("chown -R --reference=Cargo.toml {fixture}").privileged().run()?;
     // A later release applies entries as its cluster version does.
     if name == version {
-        let model = cargo::test_binaries(tests.args(["--test", "*it"]))?.into_iter().find(|binary| binary.package.ends_with("/model"));
-        let (model, (_directory, histories)) = (model.context("model has no tests")?.executable, files::temporary()?);
+        let (model, (_directory, histories)) = (cargo::test_binary(tests.args(["--test", "*it"]), "model")?, files::temporary()?);
         cmd!("{model} --quiet --skip golden::").env("JEROBOAM_GOLDEN", &histories).directory(&source).run()?;
         let logs = files::list(&histories).into_iter().map(std::fs::read).collect::<Result<Vec<_>, _>>()?;
         files::write(&format!("{fixture}/golden.log"), logs.concat())?;

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::{conformance, dependencies, docs, installation, integrations, lint, recordings, virtual_machine};
+use super::{conformance, dependencies, docs, installation, integrations, lint, nextest, recordings, virtual_machine};
 use crate::{
     cargo::{self, program},
     checkpoint::Checkpoint,
@@ -11,44 +11,31 @@ use crate::{
     machines, node_image, package,
     services::{clients, keystone::Keystone, kubernetes::Kubernetes},
     skips,
-    steps::{Steps, in_parallel, side_by_side},
+    steps::{Steps, side_by_side},
     wait::Cleanup,
 };
 
 const CLIENTS: &[&str] = &["magnum-2.17.0", "openstack-5.0.0"];
 /// The only test binary that uses a real Kubernetes or Swarm.
-const ON_CLUSTERS: &str = "drivers-it";
-/// These tests get a step of their own.
-const NO_CLOUD: &[&str] = &["--skip", "real_cloud"];
-
-/// The test binaries that take longest. They start first, so that none runs alone at the end.
-const SLOWEST: &[&str] = &["node-it", "model-it", "conductor-it", "raft-it", "drivers-it", "api-it", "storage-it", "infrastructure-it"];
-
-/// The test binary that starts members as processes, which takes a third of the tests' CPU time. `make check` leaves it to `make test`.
-const WITH_PROCESSES: &str = "node-it";
-
-/// Together, these take over half of the other tests' time. `make check` leaves them to `make test` too.
-const LONG: &str = "golden::apply_is_unchanged random::replicas_stay_equal key_pairs_per_cluster_are_limited cluster_queue_is_bounded
-    oldest_events_are_pruned healing::random_failures overlap::overlapping_requests draining::rolling_restart draining::drain_under_load
-    polling::change_storm polling::only_the_owner keystone_outage_serves bad_input::bad_bodies_on_every_route life_cycles::
-    five_hundred_nodes healing::a_failed_replacement healing::a_cancelled_healing native::a_lost_write_at_any_point";
+const ON_CLUSTERS: &str = "binary(=drivers-it)";
+/// The tests on a real cloud have a step of their own too.
+const OTHERS: &str = "not (binary(=drivers-it) | test(real_cloud))";
 
 pub(crate) fn check() -> Result<()> {
     let steps = Steps::new(skips::CHECK);
     side_by_side(|| lint::rust(&steps).and_then(|()| build_tests(&steps)), || lint::scripts(&steps))?;
     steps.run("tests", || {
-        LONG.split_whitespace().chain([WITH_PROCESSES]).for_each(|name| say!("SKIPPED: {name} takes long; `make test` runs it"));
-        let skips: Vec<_> = LONG.split_whitespace().flat_map(|name| ["--skip", name]).collect();
-        rust_tests(|target| target != WITH_PROCESSES, &vec![("JEROBOAM_TEST_DOCKER", "none".to_owned())], &skips)
+        say!("SKIPPED: each test that takes long or starts members; `make test` runs it");
+        nextest::run(&["--profile", "quick"], &vec![("JEROBOAM_TEST_DOCKER", "none".to_owned())])
     })?;
     steps.summarize("check")
 }
 
 pub(crate) fn test() -> Result<()> {
     let steps = Steps::new(skips::TEST);
-    let (_keystone, variables) = lint_and_build(&steps)?;
+    let (_keystone, variables) = lint_and_build(&steps, &["jeroboam", "testkit", "sequences", "simulate", "chaos"])?;
     let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
-    steps.run("tests", || rust_tests(|_| true, &variables, &[]))?;
+    steps.run("tests", || nextest::run(&[], &variables))?;
     examples_and_manual(&steps)?;
     sequence_sample(&steps, &["--seconds", "60"])?;
     simulations(&steps, 20, |command| command)?;
@@ -61,7 +48,7 @@ pub(crate) fn test() -> Result<()> {
 pub(crate) fn full(selection: &[&str]) -> Result<()> {
     let steps = Steps::new(skips::FULL).resuming(Checkpoint::of_suite("test-full")?);
     steps.check_selection(selection, || full_steps(&steps, Variables::new()))?;
-    let (_keystone, variables) = lint_and_build(&steps)?;
+    let (_keystone, variables) = lint_and_build(&steps, &[])?;
     steps.keep_going();
     steps.select(selection);
     full_steps(&steps, variables)?;
@@ -75,7 +62,7 @@ fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
     steps.run("planted bugs", || planted(&[]))?;
     steps.prepare("a member with fault points", cargo::build_faulty)?;
     steps.prepare("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
-    steps.run("tests", || rust_tests(|target| target != ON_CLUSTERS, &variables, NO_CLOUD))?;
+    steps.run("tests", || nextest::run(&["-E", OTHERS], &variables))?;
     sequence_sample(steps, &["--count", "300"])?;
     // The simulations do not depend on real time, and the steps with real programs often wait for it.
     side_by_side(|| with_real_programs(steps, &variables), || simulations(steps, 200, Command::in_idle_time))
@@ -89,10 +76,11 @@ fn sequence_sample(steps: &Steps, limit: &[&str]) -> Result<()> {
 
 /// Optimizes the crates in which a long campaign spends its time.
 pub(crate) fn sequences(arguments: &[&str]) -> Result<()> {
-    let levels = ["conductor", "drivers", "infrastructure", "openstack", "testkit", "sequences"]
-        .into_iter()
-        .flat_map(|name| ["opt-level=2", "debug=false"].map(|setting| format!("--config=profile.dev.package.{name}.{setting}")));
-    cargo::dev(&["build", "--workspace", "--locked", "--features", "drivers/contract", "--bin", "sequences"])?.args(levels).run()?;
+    cargo::build_optimized(
+        "sequences",
+        "conductor drivers-core drivers-engines drivers-openstack infrastructure openstack-client testkit sequences",
+        &[],
+    )?;
     let (tester, arguments) = (program("sequences"), if arguments.is_empty() { &["draw"] } else { arguments });
     cmd!("{tester} {arguments...}").run()
 }
@@ -102,7 +90,7 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     steps.run("the client on nodes of Swarm and of kind's layout", || {
         node_image::swarm(false).and_then(|()| machines::kind_image::build())?;
         let variables = vec![("JEROBOAM_TEST_NODES", "1".to_owned())];
-        rust_tests(|target| target == WITH_PROCESSES, &variables, &["on_real_nodes"])
+        nextest::run(&["on_real_nodes"], &variables)
     })?;
     examples_and_manual(steps)?;
     steps.run("the web console in Chromium", || integrations::console(&["pages", "dev", "keystone"]))?;
@@ -168,11 +156,11 @@ fn build_tests(steps: &Steps) -> Result<()> {
 }
 
 /// Also starts Keystone, and returns its variables. Everything but Cargo runs beside the builds, which often leave a core idle.
-fn lint_and_build(steps: &Steps) -> Result<(Cleanup<'static>, Variables)> {
+fn lint_and_build(steps: &Steps, programs: &[&str]) -> Result<(Cleanup<'static>, Variables)> {
     let (keystone, mut cleanup) = (Keystone::shared()?, Cleanup::default());
     let build = || {
         lint::rust(steps)?;
-        steps.prepare("building", || cargo::build(&[]))?;
+        steps.prepare("building", || cargo::build(programs))?;
         build_tests(steps)
     };
     side_by_side(build, || {
@@ -198,7 +186,7 @@ fn tests_on_clusters(steps: &Steps, mut variables: Variables) -> Result<()> {
     })?;
     steps.prepare("an image for Swarm nodes", || node_image::swarm(false))?;
     variables.push(("JEROBOAM_TEST_SWARM", "1".to_owned()));
-    steps.run("the drivers on Kubernetes and Swarm", || rust_tests(|target| target == ON_CLUSTERS, &variables, NO_CLOUD))
+    steps.run("the drivers on Kubernetes and Swarm", || nextest::run(&["-E", ON_CLUSTERS], &variables))
 }
 
 fn examples_and_manual(steps: &Steps) -> Result<()> {
@@ -223,42 +211,6 @@ fn chaos(member: &str, variables: &Variables, arguments: &[&str]) -> Result<()> 
     }
     say!("the verdict is unknown; running once more");
     run()
-}
-
-/// Runs several test binaries at a time. `cargo test` runs one, which leaves the cores idle while tests wait for timeouts.
-fn rust_tests(selects: fn(&str) -> bool, variables: &Variables, options: &[&str]) -> Result<()> {
-    let mut binaries = cargo::test_binaries(cargo::dev(&["test", "--workspace", "--locked"])?)?;
-    binaries.retain(|binary| selects(&binary.target));
-    ensure!(!binaries.is_empty(), "no test binary is selected");
-    binaries.sort_by_key(|binary| SLOWEST.iter().position(|target| *target == binary.target).unwrap_or(SLOWEST.len()));
-    let ((_directory, logs), threads) = (files::temporary()?, variable("RUST_TEST_THREADS").unwrap_or_else(|| "4".to_owned()));
-    let log = |binary: &cargo::TestBinary| format!("{logs}/{}", files::base_name(&binary.executable));
-    let results = in_parallel(
-        &binaries,
-        std::thread::available_parallelism()?.get() + 1,
-        log,
-        |cargo::TestBinary { executable, package, .. }| {
-            cmd!("{executable} --show-output --test-threads={threads} {options...}").envs(variables).directory(package).limit(1800).run()
-        },
-    );
-    let mut failures = Vec::new();
-    for (binary, result) in binaries.iter().zip(results) {
-        let (name, output) = (
-            format!("{} ({})", binary.package.trim_start_matches(&(files::checkout("") + "/")), binary.target),
-            files::read(&log(binary))?,
-        );
-        say!("=== {name}\n{output}");
-        failures.extend(
-            output
-                .lines()
-                .filter(|line| line.starts_with("test ") && line.ends_with(" FAILED"))
-                .filter(|_| result.is_err())
-                .map(str::to_owned),
-        );
-        failures.extend(result.err().map(|error| format!("{name}: {error:#}")));
-    }
-    ensure!(failures.is_empty(), "tests failed:\n{}", failures.join("\n"));
-    Ok(())
 }
 
 /// Applies the patch to a copy of the sources, and shows the check that finds each bug.

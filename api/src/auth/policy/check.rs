@@ -1,8 +1,25 @@
 //! The syntax tree of policy checks, and its evaluation.
 
-use std::{borrow::Cow, fmt};
+use std::{borrow::Cow, collections::BTreeMap, fmt};
 
-use super::{super::Caller, Policy};
+use crate::auth::Caller;
+
+/// The deepest chain of rule references.
+pub(super) const DEPTH: usize = 32;
+/// The rule that stands in for undefined rules, if it is defined.
+pub(super) const FALLBACK: &str = "default";
+
+/// The checks by the names of their rules.
+pub(super) type Rules = BTreeMap<String, Check>;
+
+pub(super) fn find<'a>(rules: &'a Rules, name: &str) -> Option<&'a Check> {
+    rules.get(name).or_else(|| rules.get(FALLBACK))
+}
+
+pub(super) fn is_admin(rules: &Rules, caller: &Caller) -> bool {
+    let context = Context { caller, target: &Target::default(), of_admin: true, rules, open: false };
+    find(rules, "context_is_admin").is_some_and(|check| check.holds(&context, DEPTH) == Some(true))
+}
 
 /// One check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,7 +100,7 @@ pub(super) struct Context<'a> {
     pub(super) target: &'a Target<'a>,
     /// Set while evaluating `context_is_admin`, during which `is_admin` is false.
     pub(super) of_admin: bool,
-    pub(super) rules: &'a Policy,
+    pub(super) rules: &'a Rules,
     /// Set before the target is looked up, so that its missing values count as unknown.
     pub(super) open: bool,
 }
@@ -97,7 +114,7 @@ impl Check {
             Self::All(checks) => joined(checks, context, depth, false),
             Self::Any(checks) => joined(checks, context, depth, true),
             Self::Not(check) => check.holds(context, depth).map(|holds| !holds),
-            Self::Rule(name) => match (depth.checked_sub(1), context.rules.check(name)) {
+            Self::Rule(name) => match (depth.checked_sub(1), find(context.rules, name)) {
                 (Some(depth), Some(check)) => check.holds(context, depth),
                 _ => Some(false),
             },
@@ -134,7 +151,7 @@ fn joined(checks: &[Check], context: &Context<'_>, depth: usize, decides: bool) 
 impl Context<'_> {
     /// Whether the caller is a cloud administrator. Evaluated lazily, because few checks need it.
     fn admin(&self) -> bool {
-        !self.of_admin && self.rules.admin(self.caller)
+        !self.of_admin && is_admin(self.rules, self.caller)
     }
 
     /// Interpolates `template` and tests the result. A missing target value yields false, or unknown before the lookup.

@@ -5,18 +5,20 @@
 
 use std::collections::BTreeMap;
 
-use super::{Check, DEPTH, Error, Policy};
+use super::{
+    check::{Check, DEPTH, Rules, find},
+    file::Error,
+};
 
 /// The most checks that one decision may evaluate.
 pub(super) const CHECKS_MAX: u64 = 100_000;
 
 /// # Errors
 /// A rule can take more than [`CHECKS_MAX`] checks.
-pub(super) fn check(policy: &Policy) -> Result<(), Error> {
-    let admin =
-        policy.check("context_is_admin").map_or(0, |check| Counter { policy, admin: 0, known: BTreeMap::new() }.count(check, DEPTH));
-    let mut counter = Counter { policy, admin, known: BTreeMap::new() };
-    match policy.rules.iter().find(|(_, check)| counter.count(check, DEPTH) > CHECKS_MAX) {
+pub(super) fn check(rules: &Rules) -> Result<(), Error> {
+    let admin = find(rules, "context_is_admin").map_or(0, |check| Counter { rules, admin: 0, known: BTreeMap::new() }.count(check, DEPTH));
+    let mut counter = Counter { rules, admin, known: BTreeMap::new() };
+    match rules.iter().find(|(_, check)| counter.count(check, DEPTH) > CHECKS_MAX) {
         Some((rule, _)) => {
             Err(Error::Rule { rule: rule.clone(), reason: format!("its references expand to more than {CHECKS_MAX} checks") })
         }
@@ -26,7 +28,7 @@ pub(super) fn check(policy: &Policy) -> Result<(), Error> {
 
 /// Counts the checks that [`Check::holds`] evaluates in the worst case.
 struct Counter<'a> {
-    policy: &'a Policy,
+    rules: &'a Rules,
     /// The cost of `is_admin`, which evaluates the rule `context_is_admin`.
     admin: u64,
     /// Costs by rule and remaining depth.
@@ -49,7 +51,7 @@ impl<'a> Counter<'a> {
         if let Some(cost) = self.known.get(&(name, depth)) {
             return *cost;
         }
-        let cost = self.policy.check(name).map_or(0, |check| self.count(check, depth));
+        let cost = find(self.rules, name).map_or(0, |check| self.count(check, depth));
         self.known.insert((name, depth), cost);
         cost
     }
@@ -57,7 +59,7 @@ impl<'a> Counter<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::auth::Policy;
 
     /// Rules `{name}0` to `{name}{levels}`, each referring to the next one twice.
     fn doubling(name: &str, levels: usize, last: &str) -> String {

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use input::yaml::{self, Node};
 use serde::Deserialize;
 
-use super::{check::Check, defaults, parse};
+use super::{
+    check::{Check, FALLBACK},
+    defaults, parse,
+};
 
 /// The most rules in one file.
 const RULES: usize = 2000;
@@ -148,7 +151,7 @@ impl Written {
 /// Adds warnings for unused and undefined rules.
 pub(super) fn lint(rules: &BTreeMap<String, Check>, warnings: &mut Vec<String>) {
     let referred: Vec<&str> = rules.values().flat_map(Check::refers).collect();
-    let known = |name: &str| defaults::of(name).is_some() || name == super::FALLBACK || referred.contains(&name);
+    let known = |name: &str| defaults::of(name).is_some() || name == FALLBACK || referred.contains(&name);
     warnings.extend(rules.keys().filter(|name| !known(name)).map(|name| format!("rule {name} is unused")));
     let missing = |name: &&&str| !rules.contains_key(**name);
     warnings.extend(referred.iter().filter(missing).map(|name| format!("rule {name} is referenced but not defined")));

@@ -47,7 +47,7 @@ fn evaluate(check: &Check, roles: u8) -> Option<bool> {
     let roles = ROLES.iter().enumerate().filter(|(bit, _)| (roles >> bit) & 1 == 1).map(|(_, role)| (*role).to_owned()).collect();
     let rules = Policy { rules: Default::default(), warnings: Vec::new() };
     let caller = Caller { roles, ..Caller::default() };
-    check.holds(&Context { caller: &caller, target: &Target::default(), of_admin: false, rules: &rules, open: false }, DEPTH)
+    check.holds(&Context { caller: &caller, target: &Target::default(), of_admin: false, rules: &rules.rules, open: false }, DEPTH)
 }
 
 fn height(check: &Check) -> usize {
@@ -60,7 +60,7 @@ fn height(check: &Check) -> usize {
 
 /// Walks all references without short-circuiting, and returns the remaining budget; `None` if it runs out.
 fn walk(policy: &Policy, rule: &str, depth: usize, budget: u64) -> Option<u64> {
-    let references = policy.check(rule).filter(|_| depth > 0).map(Check::refers).unwrap_or_default();
+    let references = super::check::find(&policy.rules, rule).filter(|_| depth > 0).map(Check::refers).unwrap_or_default();
     references.into_iter().try_fold(budget, |budget, next| walk(policy, next, depth - 1, budget.checked_sub(1)?))
 }
 

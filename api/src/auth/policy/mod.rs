@@ -28,22 +28,16 @@ mod parse;
 use std::{collections::BTreeMap, path::Path};
 
 pub use check::Target;
-use check::{Check, Context};
+use check::{Check, Context, DEPTH, Rules};
 pub use defaults::{DEFAULTS, Rule};
 pub use file::{Error, File};
 
 use super::Caller;
 
-/// The deepest chain of rule references.
-const DEPTH: usize = 32;
-
-/// The rule that stands in for undefined rules, if it is defined.
-const FALLBACK: &str = "default";
-
 /// The rules in force.
 #[derive(Clone, Debug)]
 pub struct Policy {
-    rules: BTreeMap<String, Check>,
+    rules: Rules,
     /// Non-fatal problems in the policy files.
     warnings: Vec<String>,
 }
@@ -112,23 +106,18 @@ impl Policy {
         if defaults::of(rule).is_some_and(|rule| !rule.accepts_scope(caller)) {
             return Some(false);
         }
-        let context = Context { caller, target, of_admin: false, rules: self, open };
-        self.check(rule).map_or(Some(false), |check| check.holds(&context, DEPTH))
+        let context = Context { caller, target, of_admin: false, rules: &self.rules, open };
+        check::find(&self.rules, rule).map_or(Some(false), |check| check.holds(&context, DEPTH))
     }
 
     /// Whether `caller` is a cloud administrator according to the rule `context_is_admin`.
     pub fn admin(&self, caller: &Caller) -> bool {
-        let context = Context { caller, target: &Target::default(), of_admin: true, rules: self, open: false };
-        self.check("context_is_admin").is_some_and(|check| check.holds(&context, DEPTH) == Some(true))
+        check::is_admin(&self.rules, caller)
     }
 
     /// Returns the effective rules and their checks, sorted by name.
     pub fn rules(&self) -> impl Iterator<Item = (&str, String)> {
         self.rules.iter().map(|(name, check)| (name.as_str(), check.to_string()))
-    }
-
-    fn check(&self, rule: &str) -> Option<&Check> {
-        self.rules.get(rule).or_else(|| self.rules.get(FALLBACK))
     }
 
     /// Fails if the rules have a cycle, nest too deeply or take too many checks.
@@ -137,7 +126,7 @@ impl Policy {
         for name in self.rules.keys() {
             self.follow(name, &mut vec![name], &mut verified)?;
         }
-        cost::check(self)
+        cost::check(&self.rules)
     }
 
     /// `verified` holds the greatest depth at which each rule has passed, so that a shared rule is not walked once for every path to it.

@@ -4,7 +4,7 @@ import { createWriter, listAll, request } from './api.js';
 import { accepted, openDialog } from './dialog.js';
 import { h, patch } from './dom.js';
 import { errorText } from './format.js';
-import { given, pairsField, parsePairs, patchOf, textField } from './inputs.js';
+import { given, labelsField, parsePairs, patchOf, textField } from './inputs.js';
 import { openPlanDialog } from './plan.js';
 import { clusterHref, field } from './widgets.js';
 
@@ -39,7 +39,7 @@ export function openCreateDialog() {
         textField('Masters', 'master_count', { type: 'number', required: true, min: 1, step: 2, value: 1 }),
         textField('Workers', 'node_count', { type: 'number', required: true, min: 0, value: 1 })),
       textField('Key pair', 'keypair', {}, 'Optional. The default is the template’s.'),
-      pairsField('Labels', 'labels', 'Optional. One key=value per line, added to the template’s.'),
+      labelsField('Optional. One key=value per line, added to the template’s.'),
     ],
     build: ({ template, labels, ...values }) =>
       ['POST', 'v1/clusters', { ...given(values), cluster_template_id: template, ...(labels?.trim() && { labels: parsePairs(labels), merge_labels: true }) }],
@@ -76,7 +76,7 @@ export function openChangeDialog(cluster) {
       h('div', { class: 'pair' },
         textField('Worker flavor', 'flavor_id', { value: cluster.flavor_id }),
         textField('Master flavor', 'master_flavor_id', { value: cluster.master_flavor_id })),
-      pairsField('Labels', 'labels', 'One key=value per line. They select add-ons, options and the maintenance window.', cluster.labels),
+      labelsField('One key=value per line. They select add-ons, options and the maintenance window.', cluster.labels),
       batchField(),
     ],
     build: ({ batch, labels, ...values }) =>

@@ -4,7 +4,7 @@ import { createWriter, listAll } from './api.js';
 import { accepted, openConfirmDialog, openDialog } from './dialog.js';
 import { h } from './dom.js';
 import { words } from './format.js';
-import { given, pairsField, parsePairs, patchOf, textField } from './inputs.js';
+import { given, labelsField, parsePairs, patchOf, textField } from './inputs.js';
 import { keepFresh } from './live.js';
 import { actions, badge, button, emptyState, field, table } from './widgets.js';
 
@@ -17,7 +17,7 @@ function nodeFields(template) {
     textField('Image', 'image_id', { required: true, value: template?.image_id }, 'The nodes’ image. Any text does for a driver that creates no nodes.'),
     h('div', { class: 'pair' }, textField('Worker flavor', 'flavor_id', { value: template?.flavor_id }), textField('Master flavor', 'master_flavor_id', { value: template?.master_flavor_id })),
     h('div', { class: 'pair' }, textField('Key pair', 'keypair_id', { value: template?.keypair_id }), textField('External network', 'external_network_id', { value: template?.external_network_id })),
-    pairsField('Labels', 'labels', 'Optional. One key=value per line.', template?.labels),
+    labelsField('Optional. One key=value per line.', template?.labels),
   ];
 }
 

@@ -47,7 +47,7 @@ pub(super) struct Access {
 /// Finds a cluster in the caller's project and checks `rule` on it.
 pub(super) fn allowed(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) -> Result<Cluster, Error> {
     let cluster = require_one(query::find(view, ident(name), call.own_scope())?, "cluster", name)?;
-    operations::allow(call, rule, &cluster)?;
+    call.allow_cluster(rule, &cluster)?;
     Ok(cluster)
 }
 
@@ -100,7 +100,7 @@ pub(super) async fn rotate(call: &Call<'_>) -> Result<WriteResult, Error> {
     let mut attempt = 1;
     loop {
         let changed = operations::act(call, call.own_scope(), |view, details, expected_revision| {
-            operations::allow(call, "certificate:rotate_ca", &details.cluster)?;
+            call.allow_cluster("certificate:rotate_ca", &details.cluster)?;
             driver::check(call, &details.cluster.driver, |driver| driver.check_ca_rotation())?;
             let id = details.cluster.id;
             let secrets = encrypt::authorities(call, view, id, &details.cluster.coe)?;

@@ -22,8 +22,10 @@ use model::{
 use super::{
     admission, change, common,
     current::ClusterResponse,
+    details::ClusterDetails,
     driver,
-    operations::{self, ClusterDetails, Request},
+    operations::{self, Request},
+    planned,
     versions::{self, ImageVersions},
 };
 use crate::{
@@ -31,6 +33,7 @@ use crate::{
     lookup,
     resource::{
         accepted::{Accepted, AcceptedResponse},
+        cluster::planned::Planned,
         snapshot,
     },
     rest::{
@@ -39,7 +42,6 @@ use crate::{
             Fields, Given, Value,
             fields::{Kind, shortened},
         },
-        dry_run::{self, Planned},
         reply::{Either, Reply},
         version::{self, Version},
     },
@@ -69,7 +71,7 @@ pub(super) async fn answer(call: &Call<'_>, changed: &operations::WriteResult) -
 /// Builds the response to a dry run.
 pub(crate) async fn planned(call: &Call<'_>, changed: &operations::WriteResult) -> Result<Reply<Planned<'static>>, Error> {
     let preview = changed.previewed.as_ref().ok_or_else(|| Error::internal("a write was taken for a dry run"))?;
-    dry_run::answer(call, ClusterResponse::new(call, &changed.details), preview).await
+    planned::answer(call, ClusterResponse::new(call, &changed.details), preview).await
 }
 
 /// Reads a list of node names.
@@ -139,7 +141,7 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
     let Resize { node_count, remove, named, max_batch_size } = read_resize(&mut fields, call.version);
     fields.finish()?;
     let changed = operations::act(call, call.own_scope(), |view, details, expected_revision| {
-        operations::allow(call, "cluster:resize", &details.cluster)?;
+        call.allow_cluster("cluster:resize", &details.cluster)?;
         admission::group_size(call, &details.cluster.driver, &details.cluster.coe, node_count)?;
         let group = group(details, named.as_deref())?;
         let size = details.groups.iter().find(|other| Some(other.id) == group).map_or_else(|| details.workers(), |other| other.node_count);
@@ -201,10 +203,10 @@ pub(crate) async fn restore(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
     let name = read_restore(&mut fields);
     fields.finish()?;
     let changed = operations::act(call, call.own_scope(), |view, ClusterDetails { cluster, .. }, expected_revision| {
-        operations::allow(call, "cluster:restore", cluster)?;
+        call.allow_cluster("cluster:restore", cluster)?;
         driver::require_maintenance(call, &cluster.driver, "restore a snapshot")?;
         let snapshot = snapshot::find(view, cluster, &name)?;
-        snapshot::require_store(call).and_then(|()| versions::restore(cluster, &snapshot))?;
+        admission::require_snapshot_store(call).and_then(|()| versions::restore(cluster, &snapshot))?;
         let operation = OperationId::new(call.uuid());
         Ok(Command::ClusterRestore(ClusterRestore { id: cluster.id, expected_revision, operation, snapshot: snapshot.id }))
     });
@@ -244,7 +246,7 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
     fields.finish()?;
     let Images { versions: images, target } = images(call, scope, (&wanted, named.as_deref())).await?;
     let changed = operations::act(call, scope, |view, details, expected_revision| {
-        operations::allow(call, "cluster:upgrade", &details.cluster)?;
+        call.allow_cluster("cluster:upgrade", &details.cluster)?;
         let template = require_one(template::query::find(view, ident(&wanted), call.visible_scope())?, "template", &wanted)?;
         let current = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
         let group = group(details, named.as_deref())?;

@@ -2,25 +2,46 @@
 //!
 //! Every label and field of Magnum is honoured, refused here, or named in a warning that becomes an event of the cluster.
 
-use std::collections::BTreeMap;
-
+use labels::{Kind, Labels};
 use model::{
     Class, View,
     cluster::{Cluster, ClusterSpec},
     defaults,
     driver::{Setting, Subject},
-    network::{Cidr, ClusterRanges},
+    network::{self, ClusterRanges},
     nodegroup::{self, NodeGroup},
     snapshot,
     template::{self, TemplateSpec},
     version::Gate,
 };
 
-use super::{driver, labels};
-use crate::{error::Error, rest::call::Call};
+use super::driver;
+use crate::{
+    error::Error,
+    rest::{
+        call::Call,
+        decode::{ValidationErrors, fields::shortened},
+    },
+};
 
 /// The text of a warning event.
 pub(crate) type Warning = Option<String>;
+
+/// Checks the labels that must be valid with every driver.
+///
+/// # Errors
+/// 400 with every invalid label.
+pub(crate) fn validate_labels(labels: &Labels) -> Result<(), Error> {
+    let mut errors = ValidationErrors::default();
+    for label in labels::ALL.iter().filter(|label| label.is_always_checked) {
+        // Apply reads some numbers without trimming them.
+        let value = label.given(labels).map(|trimmed| if label.kind == Kind::Count { labels[label.name].as_str() } else { trimmed });
+        if let Some(value) = value.filter(|value| !label.kind.accepts(value)) {
+            errors.add(format!("{}, not {:?}", label.invalid(label.kind), shortened(value)));
+        }
+    }
+    errors.finish()
+}
 
 /// Checks a new cluster.
 ///
@@ -34,7 +55,7 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
     volume_size(template, cluster.docker_volume_size)?;
     group_size(call, driver, &template.coe, masters.max(workers))?;
     let mut ignored = ignored_labels(call, driver, subject, &cluster.labels, Setting::Label)?;
-    if let Some(min) = cluster.labels.get("min_node_count").and_then(|min| min.parse::<u32>().ok()).filter(|min| *min > workers) {
+    if let Some(min) = labels::MIN_NODE_COUNT.number(&cluster.labels).ok().filter(|min| *min > workers) {
         return Err(Error::invalid(format!("node_count is {workers}, but the label min_node_count requires at least {min}")));
     }
     driver::check(call, driver, |driver| driver.check_create(subject, masters))?;
@@ -51,10 +72,17 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
     Ok((!warnings.is_empty()).then(|| warnings.join("; ")))
 }
 
+/// # Errors
+/// 409 unless the operator has configured a store.
+pub(crate) fn require_snapshot_store(call: &Call<'_>) -> Result<(), Error> {
+    let reason = "this cloud has no store for snapshots; an operator must set drivers.openstack.snapshot_store";
+    if call.app.settings.snapshots { Ok(()) } else { Err(Error::class(Class::Conflict, reason)) }
+}
+
 /// A schedule that takes no snapshots would be worse than none.
-fn snapshot_schedule(call: &Call<'_>, driver: &str, labels: &BTreeMap<String, String>) -> Result<(), Error> {
+fn snapshot_schedule(call: &Call<'_>, driver: &str, labels: &Labels) -> Result<(), Error> {
     let is_requested = labels::requested(labels).any(|(name, _)| name == snapshot::INTERVAL);
-    if is_requested && driver::maintains_clusters(call, driver) { crate::resource::snapshot::require_store(call) } else { Ok(()) }
+    if is_requested && driver::maintains_clusters(call, driver) { require_snapshot_store(call) } else { Ok(()) }
 }
 
 /// Checks the new labels of a cluster, or of its node group `group`.
@@ -65,7 +93,7 @@ pub(super) fn relabel(
     call: &Call<'_>,
     (driver, subject): (&str, Subject<'_>),
     group: Option<&str>,
-    (old, new): (&BTreeMap<String, String>, &BTreeMap<String, String>),
+    (old, new): (&Labels, &Labels),
 ) -> Result<Warning, Error> {
     let changed = changed(old, new);
     snapshot_schedule(call, driver, &changed)?;
@@ -76,7 +104,7 @@ pub(super) fn relabel(
 
 /// Warns of a cluster that looks durable, because it has a load balancer or boot volumes, but whose state no upgrade could keep.
 fn not_upgradable(call: &Call<'_>, driver: &str, subject: Subject<'_>, masters: u32) -> Warning {
-    let boot_volume = subject.cluster.labels.get("boot_volume_size").is_some_and(|size| !["", "0"].contains(&size.trim()));
+    let boot_volume = labels::BOOT_VOLUME_SIZE.given(&subject.cluster.labels).is_some_and(|size| size != "0");
     let driver = driver::capabilities(call, driver).filter(|driver| driver.creates_servers())?;
     ((boot_volume || subject.cluster.master_lb_enabled) && driver.check_upgrade(subject, masters).is_err()).then(|| {
         "this cluster cannot be upgraded later: that needs docker_volume_size or, for Kubernetes, three masters or the label etcd_volume_size"
@@ -92,7 +120,7 @@ pub(super) fn fixed_subnet(call: &Call<'_>, driver: &str, subject: Subject<'_>, 
     if driver::capabilities(call, driver).is_none_or(|driver| !driver.honours(subject, Setting::Field("fixed_subnet"))) {
         return Ok(());
     }
-    let subnet = Cidr::parse(range).ok_or_else(|| Error::invalid(format!("fixed_subnet must be an IPv4 subnet, not {range}")))?;
+    let subnet = network::parse(range).ok_or_else(|| Error::invalid(format!("fixed_subnet must be an IPv4 subnet, not {range}")))?;
     ranges(call, driver, subject).map_or(Ok(()), |ranges| ranges.check_subnet(subnet).map_err(Error::invalid))
 }
 
@@ -113,8 +141,8 @@ pub(crate) fn growth(call: &Call<'_>, view: &dyn View, cluster: &Cluster, (from,
 }
 
 fn autoscales(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> bool {
-    let enabled = subject.cluster.labels.get("auto_scaling_enabled").is_some_and(|value| defaults::boolean(value.trim()) == Some(true));
-    enabled && !ignores(call, driver, subject, Setting::Label("auto_scaling_enabled"))
+    let label = labels::AUTO_SCALING_ENABLED;
+    label.is_on(&subject.cluster.labels) && !ignores(call, driver, subject, Setting::Label(label.name))
 }
 
 /// Warns of an autoscaler without a group to scale. That is no error, because such a group can be added later.
@@ -129,7 +157,7 @@ pub(super) fn idle_autoscaler(call: &Call<'_>, (driver, subject): (&str, Subject
 /// 400 if the cluster starts with more workers.
 pub(super) fn max_node_count(call: &Call<'_>, driver: &str, subject: Subject<'_>, workers: u32) -> Result<Option<u32>, Error> {
     let (labels, autoscales) = (&subject.cluster.labels, autoscales(call, driver, subject));
-    match labels.get("max_node_count").and_then(|max| max.parse::<u32>().ok()).filter(|max| autoscales && *max != 0) {
+    match labels::MAX_NODE_COUNT.number(labels).ok().filter(|max| autoscales && *max != 0) {
         Some(max) if max < workers => {
             Err(Error::invalid(format!("node_count is {workers}, but the label max_node_count allows at most {max}")))
         }
@@ -222,7 +250,7 @@ pub(super) fn upgrade(
     }
     // With other drivers, an upgrade changes only the image, the Kubernetes version and the healing policy.
     let changed = changed(&from.labels, &to.labels);
-    labels::validate(&changed)?;
+    validate_labels(&changed)?;
     snapshot_schedule(call, driver, &changed)?;
     let mut ignored = Vec::new();
     let applies = |name| {
@@ -256,10 +284,10 @@ fn ignored_labels<'l>(
     call: &Call<'_>,
     driver: &str,
     subject: Subject<'_>,
-    labels: &'l BTreeMap<String, String>,
+    labels: &'l Labels,
     setting: fn(&'l str) -> Setting<'l>,
 ) -> Result<Vec<String>, Error> {
-    labels::validate(labels)?;
+    validate_labels(labels)?;
     let declared = driver::capabilities(call, driver).is_some();
     let ignored = |(name, value): &(&'l str, &str)| {
         ignores(call, driver, subject, setting(name)) || (!declared && labels::restricts_access(name, value))
@@ -287,7 +315,7 @@ fn warning(driver: &str, ignored: &[String]) -> Warning {
 }
 
 /// The entries of `new` that `old` lacks or has with another value.
-fn changed(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+fn changed(old: &Labels, new: &Labels) -> Labels {
     new.iter().filter(|(name, value)| old.get(*name) != Some(value)).map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 

@@ -16,7 +16,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::{filter::name_matches, operations};
+use super::filter::name_matches;
 use crate::{
     error::Error,
     rest::{
@@ -117,7 +117,7 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Either<Reply<Deleted<'stat
         return Ok(Either::Left(Reply::json(&Deleted { dry_run: false, clusters: Vec::new() })?.replayed(true)));
     }
     let filter = filter(call, &*reading.view)?;
-    let matches = |cluster: &Cluster| filter.matches(cluster) && operations::allow(call, "cluster:delete", cluster).is_ok();
+    let matches = |cluster: &Cluster| filter.matches(cluster) && call.allow_cluster("cluster:delete", cluster).is_ok();
     let clusters = find_matching(call, &reading, matches, limit + 1).await?;
     drop(reading);
     if clusters.len() > limit {
@@ -126,7 +126,7 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Either<Reply<Deleted<'stat
         return Err(Error::class(Class::Conflict, message));
     }
     if call.options.dry_run {
-        return dry_run::listed(&Deleted { dry_run: true, clusters: to_response(&clusters, |_| None) }).map(Either::Right);
+        return dry_run::reply(&Deleted { dry_run: true, clusters: to_response(&clusters, |_| None) }).map(Either::Right);
     }
     // With an idempotency key, an empty result is recorded too, so that a retry does not delete later matches.
     if clusters.is_empty() && call.options.key.is_none() {

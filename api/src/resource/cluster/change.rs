@@ -13,12 +13,12 @@ use model::{
     template::{self, TemplateSpec},
 };
 
-use super::{NODES_MAX, admission, driver, operations::ClusterDetails, versions};
+use super::{NODES_MAX, admission, details::ClusterDetails, driver, versions};
 use crate::{error::Error, lookup, rest::call::Call};
 
 /// etcd gets slower with each member, and more than seven add no safety.
 const MAX_MASTERS: u32 = 7;
-const BOOT_VOLUME: &str = "boot_volume_size";
+const BOOT_VOLUME: &str = labels::BOOT_VOLUME_SIZE.name;
 
 /// Reads the query parameter `max_batch_size` of a patch.
 pub(crate) fn max_batch_size(call: &Call<'_>) -> Result<Option<u32>, Error> {

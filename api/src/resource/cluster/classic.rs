@@ -10,19 +10,22 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
+use super::planned;
+
 /// `DELETE /v1/bays/{bay}`
 pub(crate) use super::current::delete;
 use super::{
     actions::{AcceptedOrPlanned, accepted},
-    common, current, driver,
-    operations::{self, ClusterDetails, CreateRequest, WriteResult},
+    common, current,
+    details::ClusterDetails,
+    driver,
+    operations::{self, CreateRequest, WriteResult},
 };
 use crate::{
     error::Error,
     rest::{
         call::Call,
         decode::{Fields, Given, Object, Value},
-        dry_run,
         link::{self, Links},
         listing::{Listed, Listing},
         patch::Rules,
@@ -170,7 +173,7 @@ type Written<const STATUS: u16> = Either<Reply<BayResponse<'static>, STATUS>, Ac
 /// Responds with the whole bay, or from version 1.2 on with its id.
 async fn respond<const STATUS: u16>(call: &Call<'_>, changed: &WriteResult) -> Result<Written<STATUS>, Error> {
     if let Some(planned) = &changed.previewed {
-        let preview = dry_run::answer(call, BayResponse::new(call, &changed.details), planned).await?;
+        let preview = planned::answer(call, BayResponse::new(call, &changed.details), planned).await?;
         return Ok(Either::Right(Either::Right(preview)));
     }
     if call.version >= version::ASYNCHRONOUS_BAYS {

@@ -13,10 +13,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::{
-    driver,
-    operations::{Change, ClusterDetails},
-};
+use super::{details::ClusterDetails, driver};
 use crate::{
     error::Error,
     rest::{
@@ -30,6 +27,18 @@ use crate::{
 
 /// The longest name.
 pub(super) const NAME_MAX: usize = 242;
+
+/// The effect of a patch.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Change {
+    /// The new size of the default worker group, if the patch sets it.
+    pub(super) node_count: Option<u32>,
+    pub(super) health: Option<HealthReport>,
+    /// Whether a failed resize is rolled back.
+    pub(super) rollback: bool,
+    /// The new flavors, labels or number of masters, if the patch starts a change.
+    pub(super) target: Option<Target>,
+}
 
 /// The largest node count that the API accepts.
 pub const NODES_MAX: u32 = 100_000;

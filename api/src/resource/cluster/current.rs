@@ -10,8 +10,9 @@ use uuid::Uuid;
 use super::{
     actions::{AcceptedOrPlanned, answer},
     common::{self, LabelDifferences},
+    details::ClusterDetails,
     driver,
-    operations::{self, ClusterDetails, CreateRequest},
+    operations::{self, CreateRequest},
 };
 use crate::{
     error::Error,

@@ -22,7 +22,7 @@ const MAGNUM: [(&str, &str, &str, &str); 7] = [
     ("swarm_fedora_atomic_v2", "vm", "fedora-atomic", "swarm-mode"),
 ];
 
-/// Precedes the ID of a Docker Engine in announced drivers and in stored backend ids (`drivers::engine_id`).
+/// Precedes the ID of a Docker Engine in announced drivers and in stored backend ids (`drivers_core::engine_id`).
 const ENGINE: char = '@';
 
 /// The provisioner's id of a cluster, without the ID of its Docker Engine.
@@ -200,7 +200,7 @@ mod tests {
             ..TemplateSpec::default()
         };
         let drivers = Drivers { disabled: vec!["swarm_fedora_atomic_v2".to_owned()], default: None };
-        let settings = Settings { drivers, catalog: drivers::registry::CATALOG, ..Settings::default() };
+        let settings = Settings { drivers, catalog: drivers::CATALOG, ..Settings::default() };
         let announced: Vec<String> = announced.iter().map(|name| (*name).to_owned()).collect();
         select(&template, &settings, &announced, model::version::VERSION).map(str::to_owned).map_err(|error| error.status().as_u16())
     }
@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn a_driver_with_a_ledger_is_not_selected_before_the_upgrade_is_finalized() {
-        let settings = Settings { catalog: drivers::registry::CATALOG, ..Settings::default() };
+        let settings = Settings { catalog: drivers::CATALOG, ..Settings::default() };
         let announced = ["heat", "openstack"].map(str::to_owned);
         let unnamed = TemplateSpec { coe: "kubernetes".to_owned(), ..TemplateSpec::default() };
         let named = TemplateSpec { driver: Some("openstack".to_owned()), ..unnamed.clone() };

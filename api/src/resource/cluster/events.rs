@@ -14,7 +14,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::operations;
 use crate::{
     error::Error,
     rest::{
@@ -135,7 +134,7 @@ fn parse_cursor(text: &str) -> Option<(u64, u32)> {
 fn find(call: &Call<'_>, view: &dyn View, name: &str) -> Result<ClusterId, Error> {
     let found = require_one(query::find(view, ident(name), call.visible_scope())?, "cluster", name);
     match (found, ident(name)) {
-        (Ok(cluster), _) => operations::allow(call, "cluster:events", &cluster).map(|()| cluster.id),
+        (Ok(cluster), _) => call.allow_cluster("cluster:events", &cluster).map(|()| cluster.id),
         (Err(error), Ident::Id(uuid)) if error.is(Class::Missing) => {
             let id = ClusterId::new(uuid);
             let any = EventFilter { after: (0, 0), since_ms: 0, until_ms: u64::MAX, kind: "", limit: 1, scope: call.visible_scope() };

@@ -1,109 +1,37 @@
 //! Cluster operations shared by the current and the classic API.
 
-use std::{
-    collections::{BTreeMap, btree_map::Entry},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use model::{
-    Class, Command, Fault, Ident, NamePage, Page, Scope, View,
+    Class, Command, Ident, NamePage, Page, Scope, View,
     cluster::{Cluster, ClusterSpec, change::Target, query, resolved::ResolvedIds},
-    command::{ClusterCreate, ClusterDelete, ClusterUpdate, HealthReport},
+    command::{ClusterCreate, ClusterDelete, ClusterUpdate},
     defaults,
     driver::Subject,
-    id::{ClusterId, NodeGroupId, OperationId, TemplateId},
-    nodegroup::{self, DEFAULT_WORKER, NodeGroup, query::Counts},
-    operation,
+    id::{ClusterId, NodeGroupId, OperationId},
+    nodegroup, operation,
     template::{self, Template},
 };
-use raft::Reading;
-use raft::handle::SharedView;
-use uuid::Uuid;
+use raft::{Reading, handle::SharedView};
 
-use super::{admission, change, driver, filter::ListFilter, obstacles, plan::Preview, privileged, trust, versions};
+use super::{
+    admission, change, common::Change, details::ClusterDetails, driver, filter::ListFilter, obstacles, plan::Preview, privileged, trust,
+    versions,
+};
 use crate::{
     encrypt,
     error::Error,
     lookup,
-    resource::operation::held,
     rest::{
         call::{Applied, Call, ident, require_one},
         decode::Given,
         dry_run,
-        page::{Key, Pager, Row},
+        page::Pager,
     },
 };
 
 /// The name of the resource in messages.
 const NOUN: &str = "cluster";
-
-/// A cluster joined with data from its node groups and template.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ClusterDetails {
-    pub(crate) cluster: Cluster,
-    /// The numbers of masters and other nodes.
-    pub(super) counts: Counts,
-    /// The node groups; empty in lists.
-    pub(super) groups: Vec<NodeGroup>,
-    /// The template's labels; empty in lists without details.
-    pub(super) inherited: Arc<BTreeMap<String, String>>,
-}
-
-impl ClusterDetails {
-    fn of(view: &(impl View + ?Sized), cluster: Cluster) -> Result<Self, Fault> {
-        let cluster = with_status_reason(view, cluster)?;
-        let groups = nodegroup::query::of_cluster(view, cluster.id)?;
-        let inherited = Arc::new(labels(view, cluster.template_id)?);
-        Ok(Self { cluster, counts: nodegroup::query::counts(&groups), groups, inherited })
-    }
-
-    /// Joins a whole page: node counts are read in one pass, and each template once. An operation is read only while it is
-    /// open, and only if `detail` shows its status reason.
-    fn page(view: &(impl View + ?Sized), mut clusters: Vec<Cluster>, detail: bool) -> Result<Vec<Self>, Fault> {
-        let counts = nodegroup::query::counts_of(view, clusters.iter().map(|cluster| cluster.id))?;
-        let mut templates: BTreeMap<TemplateId, Arc<BTreeMap<String, String>>> = BTreeMap::new();
-        if detail {
-            clusters = clusters.into_iter().map(|cluster| with_status_reason(view, cluster)).collect::<Result<_, _>>()?;
-            for cluster in &clusters {
-                if let Entry::Vacant(entry) = templates.entry(cluster.template_id) {
-                    entry.insert(Arc::new(labels(view, cluster.template_id)?));
-                }
-            }
-        }
-        let details = |(cluster, counts): (Cluster, Counts)| {
-            let inherited = templates.get(&cluster.template_id).map(Arc::clone).unwrap_or_default();
-            Self { cluster, counts, groups: Vec::new(), inherited }
-        };
-        Ok(clusters.into_iter().zip(counts).map(details).collect())
-    }
-
-    /// The size of the default worker group.
-    pub(super) fn workers(&self) -> u32 {
-        self.groups.iter().find(|group| group.name == DEFAULT_WORKER).map_or(0, |group| group.node_count)
-    }
-}
-
-/// Replaces `status_reason` with the reason why the cluster's operation is waiting, if it is.
-fn with_status_reason(view: &(impl View + ?Sized), cluster: Cluster) -> Result<Cluster, Fault> {
-    let status_reason = held::of_cluster(view, &cluster)?;
-    Ok(Cluster { status_reason, ..cluster })
-}
-
-fn labels(view: &(impl View + ?Sized), template: TemplateId) -> Result<BTreeMap<String, String>, Fault> {
-    Ok(template::query::by_id(view, template)?.map(|template| template.spec.labels).unwrap_or_default())
-}
-
-impl Row for ClusterDetails {
-    fn serial(&self) -> u64 {
-        self.cluster.serial()
-    }
-    fn uuid(&self) -> Uuid {
-        self.cluster.uuid()
-    }
-    fn column(&self, name: &str) -> Option<Key> {
-        self.cluster.column(name)
-    }
-}
 
 /// The fields of a create request.
 #[derive(Clone, Debug)]
@@ -126,18 +54,6 @@ pub(super) struct CreateRequest {
     pub(super) fixed_subnet: Option<String>,
     pub(super) floating_ip_enabled: Given<bool>,
     pub(super) master_lb_enabled: Given<bool>,
-}
-
-/// The effect of a patch.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Change {
-    /// The new size of the default worker group, if the patch sets it.
-    pub(super) node_count: Option<u32>,
-    pub(super) health: Option<HealthReport>,
-    /// Whether a failed resize is rolled back.
-    pub(super) rollback: bool,
-    /// The new flavors, labels or number of masters, if the patch starts a change.
-    pub(super) target: Option<Target>,
 }
 
 /// The cluster after a write, and whether the request was a replay.
@@ -171,18 +87,13 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, detail: bool) -> Result<(V
     Ok((ClusterDetails::page(view, rows, detail)?, pager))
 }
 
-/// Checks `rule` on a cluster.
-pub(crate) fn allow(call: &Call<'_>, rule: &str, cluster: &Cluster) -> Result<(), Error> {
-    call.allow_to(rule, (&cluster.project_id, &cluster.user_id), cluster.id.uuid(), &cluster.wanted.name)
-}
-
 /// Returns a cluster that the caller may see, by id or name, and the view that it is from.
 pub(crate) async fn readable(call: &Call<'_>, name: &str) -> Result<(Cluster, SharedView), Error> {
     call.allow_any("cluster:get")?;
     let scope = call.admin_scope("cluster:get_one_all_projects")?;
     let view = call.read().await?.view;
     let cluster = require_one(query::find(&*view, ident(name), scope)?, NOUN, name)?;
-    allow(call, "cluster:get", &cluster)?;
+    call.allow_cluster("cluster:get", &cluster)?;
     Ok((cluster, view))
 }
 
@@ -357,7 +268,7 @@ pub(super) async fn update(
             return read_back(call, &applied, ClusterDetails::default()).await;
         }
         let cluster = require_one(query::find(&*reading.view, ident(name), scope)?, NOUN, name)?;
-        allow(call, "cluster:update", &cluster)?;
+        call.allow_cluster("cluster:update", &cluster)?;
         let details = ClusterDetails::of(&*reading.view, cluster)?;
         call.check_revision(details.cluster.revision)?;
         let command = update_command(call, &*reading.view, &details, change(&details)?).await?;
@@ -381,7 +292,7 @@ async fn update_command(call: &Call<'_>, view: &(dyn View + Sync), details: &Clu
             return Err(Error::invalid("a change of flavors, labels or masters needs a request without node_count, health or rollback"));
         }
         if target.master_count != details.counts.masters {
-            allow(call, "cluster:resize", cluster)?;
+            call.allow_cluster("cluster:resize", cluster)?;
         }
         return change::command(call, view, cluster, target, change::max_batch_size(call)?).await;
     }
@@ -455,9 +366,9 @@ pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<bool, Error> {
     }
     let cluster = require_one(query::find(&*reading.view, ident(name), scope)?, NOUN, name)?;
     drop(reading);
-    allow(call, "cluster:delete", &cluster)?;
+    call.allow_cluster("cluster:delete", &cluster)?;
     if force {
-        allow(call, "cluster:force_delete", &cluster)?;
+        call.allow_cluster("cluster:force_delete", &cluster)?;
     }
     let expected_revision = call.bound_revision(cluster.revision)?;
     let command = ClusterDelete { id: cluster.id, expected_revision, operation: OperationId::new(call.uuid()), force };

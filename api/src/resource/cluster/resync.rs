@@ -13,7 +13,7 @@ use prost::Message as _;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::{driver, operations};
+use super::driver;
 use crate::{
     error::Error,
     rest::{
@@ -43,7 +43,7 @@ pub(crate) async fn resync(call: &Call<'_>) -> Result<Reply<Resynced>, Error> {
         return Ok(Reply::json(&Resynced { dry_run: false, differences: None })?.replayed(applied.replayed));
     }
     let cluster = require_one(cluster::query::find(&*reading.view, ident(name), scope)?, "cluster", name)?;
-    operations::allow(call, "cluster:update", &cluster)?;
+    call.allow_cluster("cluster:update", &cluster)?;
     driver::require_maintenance(call, &cluster.driver, "resync a cluster")?;
     if cluster.operation.is_some() {
         return Err(Error::class(Class::Conflict, "the cluster has an operation in progress; wait for it, or cancel it"));
@@ -61,7 +61,7 @@ pub(crate) async fn resync(call: &Call<'_>) -> Result<Reply<Resynced>, Error> {
     let response = Resynced { dry_run: call.options.dry_run, differences: Some(findings.notes.clone()) };
     let command = Command::ClusterResync(ClusterResync { id: cluster.id, expected_revision, findings, template });
     if call.options.dry_run {
-        return dry_run::preview(call, &*reading.view, &reading, command).and_then(|_| dry_run::listed(&response));
+        return dry_run::preview(call, &*reading.view, &reading, command).and_then(|_| dry_run::reply(&response));
     }
     drop(reading);
     let applied = call.write(command).await?;

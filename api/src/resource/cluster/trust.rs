@@ -45,7 +45,7 @@ pub(crate) fn another(call: &Call<'_>, view: &dyn View, cluster: &Cluster) -> Re
 pub(crate) async fn check_caller(call: &Call<'_>, secrets: Option<&Secrets>) -> Result<(), Error> {
     let needs_trust = secrets.is_some_and(|secrets| secrets.trustor.is_some());
     match &call.app.settings.lookups {
-        Some(lookups) if needs_trust && lookups.trusts_are_forbidden(call).await => Err(Error::forbidden(
+        Some(lookups) if needs_trust && lookups.trusts_are_forbidden(call.requester()).await => Err(Error::forbidden(
             "the cluster needs a Keystone trust, which this application credential may not create; authenticate with a password or single sign-on",
         )),
         _ => Ok(()),

@@ -2,8 +2,6 @@
 //!
 //! Each event's ID is a position in the engine's log, so a client resumes at any member without losing or repeating a line.
 
-use std::fmt;
-
 use model::{
     container::serving::MAX_REPLICAS,
     peer::{LogsRequest, method},
@@ -29,18 +27,13 @@ const RULE: &str = "container:logs";
 const NANOSECONDS: u64 = 1_000_000_000;
 
 /// A position in a log. Timestamps may repeat, and those of standard output and standard error may be out of order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, derive_more::Display)]
+#[display("{}:{}", self.time, self.lines)]
 struct Cursor {
     /// The latest timestamp so far, in Unix nanoseconds.
     time: u64,
     /// The number of lines from the first with that timestamp on.
     lines: u64,
-}
-
-impl fmt::Display for Cursor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.time, self.lines)
-    }
 }
 
 impl Cursor {

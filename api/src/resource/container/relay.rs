@@ -14,7 +14,7 @@ use model::{
     operation::Kind,
     peer::{Ended, Output},
 };
-use openstack::Secret;
+use openstack_client::Secret;
 use prost::Message as _;
 use raft::ByteStream;
 use serde_json::{Value, json};

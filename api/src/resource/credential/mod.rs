@@ -19,7 +19,7 @@ pub(crate) async fn rotate(call: &Call<'_>) -> Result<Accepted, Error> {
     let mut attempt = 1;
     loop {
         let changed = operations::act(call, call.own_scope(), |view, details, expected_revision| {
-            operations::allow(call, "credential:rotate", &details.cluster)?;
+            call.allow_cluster("credential:rotate", &details.cluster)?;
             let (id, operation) = (details.cluster.id, OperationId::new(call.uuid()));
             let secrets = trust::another(call, view, &details.cluster)?;
             driver::check(call, &details.cluster.driver, |driver| driver.check_credential_rotation(secrets.is_some()))?;

@@ -10,7 +10,6 @@ use uuid::Uuid;
 
 use crate::{
     error::Error,
-    resource::cluster::operations::allow,
     rest::{
         call::{Call, ident, require_one},
         listing::{Listed, Listing},
@@ -60,7 +59,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<NodeResponse<'
     let reading = call.read().await?;
     let name = call.param(0);
     let cluster = require_one(cluster::query::find(&*reading.view, ident(name), scope)?, "cluster", name)?;
-    allow(call, "cluster:get", &cluster)?;
+    call.allow_cluster("cluster:get", &cluster)?;
     let nodes = query::of_cluster(&*reading.view, cluster.id)?;
     let find =
         |uuid| nodes.iter().find(|node| node.id.uuid() == uuid).ok_or_else(|| Error::missing(format!("node {uuid} could not be found")));

@@ -13,11 +13,10 @@ use super::{
 };
 use crate::{
     error::Error,
-    resource::cluster::{LabelDifferences, NODES_MAX, actions},
+    resource::cluster::{LabelDifferences, NODES_MAX, actions, planned::Planned},
     rest::{
         call::Call,
         decode::{Fields, Object, Value},
-        dry_run::Planned,
         link::{self, Links},
         listing::{Listed, Listing},
         patch::{self, Rules},

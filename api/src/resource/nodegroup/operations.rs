@@ -143,7 +143,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<(Vec<NodeGroupDetails>, Page
     let reading = call.read().await?;
     let view = &*reading.view;
     let cluster = cluster_of(call, view, scope)?;
-    operations::allow(call, "nodegroup:get_all", &cluster)?;
+    call.allow_cluster("nodegroup:get_all", &cluster)?;
     let mut groups = query::of_cluster(view, cluster.id)?;
     let marker = match pager.marker {
         Some(uuid) => Some(find(view, &cluster, &uuid.to_string())?),
@@ -185,7 +185,7 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
         return read_back(call, &applied, NodeGroupDetails::default()).await;
     }
     let cluster = cluster_of(call, &*reading.view, call.own_scope())?;
-    operations::allow(call, "nodegroup:create", &cluster)?;
+    call.allow_cluster("nodegroup:create", &cluster)?;
     request.node_metadata.validate(false)?;
     let template = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default();
     admission::growth(call, &*reading.view, &cluster, (0, request.node_count))?;

@@ -13,7 +13,7 @@ use model::{
 use super::retry_rules;
 use crate::{
     error::Error,
-    resource::cluster::{operations::allow, trust},
+    resource::cluster::trust,
     rest::{
         call::{Applied, Call, ident, require_one},
         decode::fields::shortened,
@@ -46,7 +46,7 @@ pub(super) async fn of_cluster(call: &Call<'_>, name: &str, limit: usize) -> Res
         Found::Missing => gone(call, view, name)?,
         found => {
             let cluster: Cluster = require_one(found, "cluster", name)?;
-            allow(call, "operation:get_all", &cluster)?;
+            call.allow_cluster("operation:get_all", &cluster)?;
             cluster.id
         }
     };

@@ -8,11 +8,7 @@ use model::{
     workload::{self, WorkloadKind},
 };
 
-use crate::{
-    error::Error,
-    resource::cluster::{operations as clusters, privileged},
-    rest::call::Call,
-};
+use crate::{error::Error, resource::cluster::privileged, rest::call::Call};
 
 /// Returns the policy rule for an operation of `kind`; `workload` is the kind of its target, if that is a workload.
 fn rule(kind: Kind, workload: Option<WorkloadKind>) -> Cow<'static, str> {
@@ -37,15 +33,15 @@ pub(super) fn allow(call: &Call<'_>, view: &(impl View + ?Sized), operation: &Op
     match operation.subject() {
         Subject::Cluster => {
             let Some(cluster) = cluster::query::by_id(view, operation.cluster)? else { return Ok(()) };
-            clusters::allow(call, &rule(kind, None), &cluster)?;
+            call.allow_cluster(&rule(kind, None), &cluster)?;
             // A resize can ask for the replacement of a master too.
             if operation.roll.as_ref().is_some_and(|roll| roll.needs_quorum) {
-                clusters::allow(call, "cluster:resize", &cluster)?;
+                call.allow_cluster("cluster:resize", &cluster)?;
             }
             if kind == Kind::ClusterCreate {
                 privileged::allow(call, &cluster.driver, &cluster.coe)?;
             }
-            if operation.force { clusters::allow(call, "cluster:force_delete", &cluster) } else { Ok(()) }
+            if operation.force { call.allow_cluster("cluster:force_delete", &cluster) } else { Ok(()) }
         }
         Subject::Container(id) => {
             let Some(container) = container::query::by_id(view, id)? else { return Ok(()) };

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use crate::{
     error::Error,
     lookup,
-    resource::cluster::{driver, labels},
+    resource::cluster::{admission, driver},
     rest::{
         call::{Applied, Call, ident, require_one},
         page::Pager,
@@ -80,7 +80,7 @@ fn check_network_driver(call: &Call<'_>, spec: &TemplateSpec) -> Result<(), Erro
 
 /// Checks the labels and the drivers of a new template.
 pub(super) async fn validate_new(call: &Call<'_>, spec: &TemplateSpec) -> Result<(), Error> {
-    labels::validate(&spec.labels)?;
+    admission::validate_labels(&spec.labels)?;
     check_network_driver(call, spec)?;
     if let Some(driver) = &spec.driver {
         driver::check_exists(call, &*call.read().await?.view, driver)?;
@@ -141,7 +141,7 @@ pub(super) async fn update(
         call.check_revision(template.revision)?;
         let mut spec = change(&template.spec)?;
         if spec.labels != template.spec.labels {
-            labels::validate(&spec.labels)?;
+            admission::validate_labels(&spec.labels)?;
         }
         if (&spec.coe, &spec.network_driver) != (&template.spec.coe, &template.spec.network_driver) {
             check_network_driver(call, &spec)?;

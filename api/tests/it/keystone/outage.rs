@@ -16,7 +16,7 @@ use std::{
 use api::KeystoneSettings;
 use bytes::Bytes;
 use http::Request;
-use openstack::{HttpTransport, Limits, Transport};
+use openstack_client::{HttpTransport, Limits, Transport};
 use testkit::backend::{
     Backend,
     cloud::{Fault, Scope, Service, describe_token},

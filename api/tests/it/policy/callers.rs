@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{Identity, KeystoneSettings};
 use jiff::{SignedDuration, Timestamp};
-use openstack::{DomainRef, Scope};
+use openstack_client::{DomainRef, Scope};
 use raft::platform::{OsWallClock, WallClock};
 use serde_json::json;
 use testkit::backend::{

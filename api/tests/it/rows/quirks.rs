@@ -141,10 +141,7 @@ pub(super) const QUIRKS: &[Quirk] = &[
     kept("`services` are Kubernetes services, `mservices` are the conductor's", &[ROWS]),
     kept(
         "pods are in the namespace `default`, here unless their manifest names another; a patch replaces them",
-        &[
-            "../drivers/manifest/src/read::yaml_and_json_give_the_same_manifest",
-            "workloads::each_kind_is_created_shown_updated_and_deleted",
-        ],
+        &["../lib/manifest/src/read::yaml_and_json_give_the_same_manifest", "workloads::each_kind_is_created_shown_updated_and_deleted"],
     ),
     not("key pairs showed private keys to every user", "not reproduced: only their owner and administrators see them, `R-X509-04`"),
     kept(

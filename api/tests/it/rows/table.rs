@@ -99,9 +99,9 @@ pub(super) const ROWS: &[Row] = &[
     held(
         "R-ROOT-04",
         &[],
-        &["src/rest/router::paths_match_with_and_without_slash_and_version", "rows::every_row_holds_and_its_page_is_current"],
+        &["src/router::paths_match_with_and_without_slash_and_version", "rows::every_row_holds_and_its_page_is_current"],
     ),
-    held("R-ROOT-05", &[], &["http_rules::paths_verbs_types_and_versions", "src/rest/router::unknown_paths_are_404_and_other_verbs_405"]),
+    held("R-ROOT-05", &[], &["http_rules::paths_verbs_types_and_versions", "src/router::unknown_paths_are_404_and_other_verbs_405"]),
     held(
         "R-ROOT-06",
         &[],

@@ -4,7 +4,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::{
+use drivers_core::{
     DesiredCluster, Engine, Error, Mark, ObservedNode,
     engine::{Drain, NodeDrain, NodeReport},
 };
@@ -151,7 +151,7 @@ impl NodeChange<'_> {
     /// Cleans up after earlier operations and versions, without waiting.
     pub(super) async fn sweep(&mut self) -> Result<(), Error> {
         self.pacer.renew().await?;
-        let Some(listed) = self.provisioner.nodes(self.desired).await? else { return Ok(()) };
+        let Some(listed) = self.provisioner.list_nodes(self.desired).await? else { return Ok(()) };
         self.tidy(&*self.engine().await?, &listed, &[]).await.map(drop)
     }
 

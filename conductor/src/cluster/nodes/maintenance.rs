@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use drivers::{Error, ObservedNode};
+use drivers_core::{Error, NodeEdit, ObservedNode, Snapshots};
 use model::{
     nodegroup,
     operation::Machine,
@@ -44,7 +44,7 @@ impl NodeChange<'_> {
 
     /// Replaces or removes a batch. New workers are ready before the old ones are drained.
     pub(super) async fn change(&mut self, batch: &[Machine]) -> Result<(), Error> {
-        let (provisioner, mark, desired, ids) = (self.provisioner, self.mark, self.desired, ids(batch));
+        let ids = ids(batch);
         let mut listed = self.list().await?;
         let (leaving, masters) = (survey::of_batch(&listed, batch), listed.iter().filter(|node| node.master).count());
         // A master that has not booted serves nothing, and the API may be down because it is the only one.
@@ -61,7 +61,7 @@ impl NodeChange<'_> {
                 self.back_up().await?;
                 self.engine().await?.prepare_master_upgrade().await?;
             }
-            self.until_done(|| provisioner.add_successors(mark, desired, &ids)).await?;
+            self.edit(NodeEdit::AddSuccessors(&ids)).await?;
             let now = self.list().await?;
             self.await_ready(&now, &survey::successors(&now, batch, &self.job.waiting)).await?;
             self.drain(&leaving).await?;
@@ -75,14 +75,14 @@ impl NodeChange<'_> {
             listed.retain(|node| node.ready);
             self.await_masters(&listed, batch).await?;
         }
-        self.until_done(|| provisioner.retire_nodes(mark, desired, &ids)).await?;
+        self.edit(NodeEdit::Retire(&ids)).await?;
         let listed = self.list().await?;
         self.settle(&listed, batch, &survey::successors(&listed, batch, &self.job.waiting)).await
     }
 
     /// Ends a change: adds masters, brings the groups to their size, and updates the add-ons.
     pub(super) async fn finish_change(&mut self) -> Result<Effect, Error> {
-        self.provisioner.check_changed(self.desired).await?;
+        self.provisioner.require_nodes(self.desired)?.check_changed(self.desired).await?;
         let before = self.list().await?;
         let adds_masters = before.iter().filter(|node| node.master).count() < self.master_count();
         if adds_masters {
@@ -94,25 +94,26 @@ impl NodeChange<'_> {
             let listed = self.list().await?;
             self.await_masters(&listed, &[]).await?;
         }
-        self.provisioner.publish_settings(self.desired).await.map(|()| effect)
+        self.provisioner.require_nodes(self.desired)?.publish_settings(self.desired).await.map(|()| effect)
     }
 
     /// Replaces the masters, and deletes the restored nodes whose servers are gone.
     pub(super) async fn restore(&mut self) -> Result<(), Error> {
-        let (provisioner, mark, desired) = (self.provisioner, self.mark, self.desired);
+        let (snapshots, mark, desired) = (self.provisioner.snapshots(), self.mark, self.desired);
+        let snapshots = snapshots.ok_or_else(|| desired.unsupported("restore a snapshot"))?;
         let snapshot = self.job.snapshot.as_ref().ok_or_else(|| Error::Refused("the snapshot has been deleted".to_owned()))?;
         self.try_back_up_if_ready().await?;
-        self.until_done(|| provisioner.restore(mark, desired, snapshot)).await?;
+        self.until_done(|| snapshots.restore(mark, desired, snapshot)).await?;
         let (listed, report) = (self.list().await?, self.await_report().await?);
         let masters: Vec<ObservedNode> = listed.iter().filter(|node| node.master).cloned().collect();
         self.settle(&listed, &survey::without_server(&listed, &report), &masters).await?;
-        self.until_done(|| provisioner.finish_restore(mark, desired)).await?;
-        provisioner.publish_settings(desired).await
+        self.until_done(|| snapshots.finish_restore(mark, desired)).await?;
+        self.provisioner.require_nodes(desired)?.publish_settings(desired).await
     }
 
     /// Waits for this operation's snapshot, if the provisioner takes any. The limits of its attempts bound the wait.
     pub(super) async fn back_up(&mut self) -> Result<(), Error> {
-        if !self.provisioner.takes_snapshots() {
+        if !self.provisioner.snapshots().is_some_and(Snapshots::has_store) {
             return Ok(());
         }
         let (shared, cluster, id) = (self.shared, self.desired.id, self.mark.operation.uuid().into());

@@ -14,7 +14,7 @@ mod wait;
 
 use std::{future::Future, time::Duration};
 
-use drivers::{DesiredCluster, Error, Mark, ObservedNode, Phase, Progress, Provisioner};
+use drivers_core::{DesiredCluster, Error, Mark, NodeEdit, ObservedNode, Phase, Progress, Provisioner};
 use model::{node::Node, operation::Machine, template::TemplateSpec};
 
 use crate::{
@@ -79,7 +79,7 @@ pub(crate) async fn run(
 /// it has removed. Returns the remaining nodes.
 pub(crate) async fn release(shared: &Shared, job: &Job, mark: &Mark, desired: &DesiredCluster) -> Result<Option<Vec<Node>>, Error> {
     if engine::drains(shared, desired, job).await {
-        let Some(listed) = shared.registry.provisioner(desired)?.nodes(desired).await? else { return Ok(None) };
+        let Some(listed) = shared.registry.provisioner(desired)?.list_nodes(desired).await? else { return Ok(None) };
         let engine = engine::connect(shared, desired, job).await?;
         let report = engine.node_report().await?;
         engine::tidy(&*engine, mark, (&listed, &job.batch), &report).await?;
@@ -93,12 +93,12 @@ fn ids(batch: &[Machine]) -> Vec<String> {
 
 impl<'a> NodeChange<'a> {
     async fn remove(&mut self, batch: &[Machine]) -> Result<(), Error> {
-        let (provisioner, mark, desired, ids) = (self.provisioner, self.mark, self.desired, ids(batch));
+        let ids = ids(batch);
         if self.drains {
             let leaving = survey::of_batch(&self.list().await?, batch);
             self.drain(&leaving).await?;
         }
-        self.until_done(|| provisioner.remove_nodes(mark, desired, &ids)).await?;
+        self.edit(NodeEdit::Remove(&ids)).await?;
         if self.drains {
             let listed = self.list().await?;
             self.settle(&listed, batch, &[]).await?;
@@ -107,7 +107,7 @@ impl<'a> NodeChange<'a> {
     }
 
     async fn replace(&mut self) -> Result<(), Error> {
-        let (provisioner, mark, desired, job) = (self.provisioner, self.mark, self.desired, self.job);
+        let job = self.job;
         let [machine] = job.batch.as_slice() else { return Err(Error::Refused("only one node can be replaced at a time".to_owned())) };
         if self.drains {
             let listed = self.list().await?;
@@ -116,7 +116,7 @@ impl<'a> NodeChange<'a> {
                 self.await_masters(&listed, &job.batch).await?;
                 // A store that is down must not cost the cluster its redundancy.
                 self.try_back_up().await;
-                self.until_done(|| provisioner.add_successors(mark, desired, std::slice::from_ref(&machine.external_id))).await?;
+                self.edit(NodeEdit::AddSuccessors(std::slice::from_ref(&machine.external_id))).await?;
                 self.drain(&leaving).await?;
                 // Another master may have failed meanwhile.
                 self.await_masters(&listed, &job.batch).await?;
@@ -124,33 +124,33 @@ impl<'a> NodeChange<'a> {
                 self.drain(&leaving).await?;
             }
         }
-        self.until_done(|| provisioner.replace_node(mark, desired, &machine.external_id)).await?;
+        self.edit(NodeEdit::Replace(&machine.external_id)).await?;
         let listed = self.list().await?;
         self.settle(&listed, &job.batch, survey::replacement(&listed, machine, &job.recorded).as_slice()).await
     }
 
     async fn upgrade(&mut self, batch: &[Machine]) -> Result<(), Error> {
-        let (provisioner, mark, desired, to, ids) = (self.provisioner, self.mark, self.desired, self.target()?, ids(batch));
+        let (to, ids) = (self.target()?, ids(batch));
         if self.drains {
             self.prepare_upgrade(batch, to).await?;
         } else {
-            self.until_done(|| provisioner.surge(mark, desired, to, &ids)).await?;
+            self.edit(NodeEdit::Surge(to, &ids)).await?;
         }
-        self.until_done(|| provisioner.upgrade(mark, desired, to, &ids)).await?;
+        self.edit(NodeEdit::Upgrade(to, &ids)).await?;
         let listed = self.list().await?;
         self.settle(&listed, batch, &survey::upgraded(&listed, batch, &self.job.waiting, &to.image_id)).await
     }
 
     /// Adds the batch's new nodes, and drains the old ones once the new ones are ready. A broken image thus costs no running worker.
     async fn prepare_upgrade(&mut self, batch: &[Machine], to: &TemplateSpec) -> Result<(), Error> {
-        let (provisioner, mark, desired, ids) = (self.provisioner, self.mark, self.desired, ids(batch));
+        let ids = ids(batch);
         let listed = self.list().await?;
         let mut outdated = survey::of_batch(&listed, batch);
         outdated.retain(|node| !survey::has_image(node, &to.image_id));
         let Some(first) = outdated.first() else { return Ok(()) };
         let only_master = first.master && listed.iter().filter(|node| node.master).count() == 1;
         // An earlier upgrade has broken the only master. Its API cannot respond until another image is installed.
-        if only_master && survey::left_by_failed_upgrade(desired, first) && self.report().await?.is_err() {
+        if only_master && survey::left_by_failed_upgrade(self.desired, first) && self.report().await?.is_err() {
             return Ok(());
         }
         self.await_masters(&listed, batch).await?;
@@ -158,7 +158,7 @@ impl<'a> NodeChange<'a> {
             self.back_up().await?;
             self.engine().await?.prepare_master_upgrade().await?;
         }
-        self.until_done(|| provisioner.surge(mark, desired, to, &ids)).await?;
+        self.edit(NodeEdit::Surge(to, &ids)).await?;
         let listed = self.list().await?;
         let mut added = survey::upgraded(&listed, batch, &self.job.waiting, &to.image_id);
         added.retain(|node| !ids.contains(&node.external_id));
@@ -173,7 +173,7 @@ impl<'a> NodeChange<'a> {
 
     /// Ends an upgrade. The provisioner would rebuild nodes that no batch covered all at once, so they get a batch each first.
     async fn upgrade_rest(&mut self) -> Result<(), Error> {
-        let (provisioner, mark, desired, to) = (self.provisioner, self.mark, self.desired, self.target()?);
+        let (desired, to) = (self.desired, self.target()?);
         if self.drains {
             let listed = self.list().await?;
             let report = self.await_report().await?;
@@ -181,8 +181,8 @@ impl<'a> NodeChange<'a> {
                 self.upgrade(&[machine]).await?;
             }
         }
-        self.until_done(|| provisioner.upgrade(mark, desired, to, &[])).await?;
-        provisioner.publish_settings(desired).await
+        self.edit(NodeEdit::Upgrade(to, &[])).await?;
+        self.provisioner.require_nodes(desired)?.publish_settings(desired).await
     }
 
     /// Reconciles the cluster with its spec. A group can have more nodes than the records showed when the batches were planned, as after
@@ -210,6 +210,11 @@ impl<'a> NodeChange<'a> {
         self.job.to.as_ref().ok_or_else(|| Error::Refused("the upgrade's target template has been deleted".to_owned()))
     }
 
+    async fn edit(&mut self, edit: NodeEdit<'_>) -> Result<(), Error> {
+        let (provisioner, mark, desired) = (self.provisioner, self.mark, self.desired);
+        self.until_done(|| provisioner.edit_nodes(mark, desired, edit)).await
+    }
+
     /// Repeats a provisioner's call until it is done. The operation's deadline bounds this.
     async fn until_done<T, F: Future<Output = Result<Progress<T>, Error>>>(&mut self, call: impl Fn() -> F) -> Result<T, Error> {
         self.pacer.renew().await?;
@@ -233,7 +238,7 @@ impl<'a> NodeChange<'a> {
     /// Lists the provisioner's nodes, after the action that it may be running for an earlier attempt.
     async fn list(&mut self) -> Result<Vec<ObservedNode>, Error> {
         loop {
-            let retry_after = match self.provisioner.nodes(self.desired).await {
+            let retry_after = match self.provisioner.list_nodes(self.desired).await {
                 Err(Error::Busy { retry_after, .. }) => retry_after,
                 listed => return listed.map(Option::unwrap_or_default),
             };

@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use drivers::{
+use drivers_core::{
     DesiredCluster, ObservedNode,
     engine::{EngineNode, NodeReport},
 };
@@ -185,7 +185,7 @@ pub(super) fn to_uncordon<'a>(listed: &[ObservedNode], report: &'a NodeReport) -
 
 #[cfg(test)]
 mod tests {
-    use drivers::engine::Cordon;
+    use drivers_core::engine::Cordon;
 
     use super::*;
 

@@ -4,16 +4,13 @@
 
 use std::time::Duration;
 
-use drivers::{DesiredCluster, Error};
+use drivers_core::{DesiredCluster, Error};
+use labels::{Label, Labels};
 use model::{id::OperationId, operation};
 use tokio::time::Instant;
 
 use crate::{deadline, shared::Shared};
 
-/// The label that limits a drain, and its default in seconds.
-const DRAIN: (&str, u32) = ("node_drain_timeout", 600);
-/// The label that limits the wait for nodes or the API to become ready, and its default in seconds.
-const READINESS: (&str, u32) = ("node_ready_timeout", 900);
 /// The interval at which the engine is polled.
 const POLL: Duration = Duration::from_secs(2);
 
@@ -29,21 +26,20 @@ pub(super) struct Wait {
 
 impl Wait {
     pub(super) fn for_drain(desired: &DesiredCluster, goal: String) -> Self {
-        Self::new(desired, goal, DRAIN)
+        Self::new(desired, goal, labels::NODE_DRAIN_TIMEOUT)
     }
 
     pub(super) fn for_readiness(desired: &DesiredCluster, goal: String) -> Self {
-        Self::new(desired, goal, READINESS)
+        Self::new(desired, goal, labels::NODE_READY_TIMEOUT)
     }
 
-    fn new(desired: &DesiredCluster, goal: String, (label, default): (&'static str, u32)) -> Self {
-        let value = desired.spec.labels.get(label).map(|value| value.trim()).filter(|value| !value.is_empty());
+    fn new(desired: &DesiredCluster, goal: String, label: Label) -> Self {
         // The API rejects other values, but labels cannot be corrected on a cluster that an earlier version accepted.
-        let seconds = value.map_or(Ok(default), str::parse).unwrap_or_else(|error| {
-            tracing::warn!(cluster = %desired.id, label, %error, "the label is not a number of seconds; using the default");
-            default
+        let seconds = label.number(&desired.spec.labels).unwrap_or_else(|error| {
+            tracing::warn!(cluster = %desired.id, label = label.name, %error, "the label is not a number of seconds; using the default");
+            label.number(&Labels::new()).unwrap_or_default()
         });
-        Self { goal, label, limit: Duration::from_secs(seconds.into()), began: Instant::now() }
+        Self { goal, label: label.name, limit: Duration::from_secs(seconds.into()), began: Instant::now() }
     }
 
     /// Returns the pause before the next poll. If the time is up, it returns a final error with `reason`.
@@ -64,6 +60,6 @@ impl Wait {
 async fn near_deadline(shared: &Shared, id: OperationId) -> bool {
     let Ok(view) = shared.view().await else { return false };
     // A poll may make two calls.
-    let is_near = |operation| deadline::is_near(&operation, shared.handle.now_ms(), drivers::limit::LOOK);
+    let is_near = |operation| deadline::is_near(&operation, shared.handle.now_ms(), drivers_core::limit::LOOK);
     operation::query::by_id(&*view, id).ok().flatten().is_some_and(is_near)
 }

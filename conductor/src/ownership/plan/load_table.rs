@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use drivers::engine_id;
+use drivers_core::engine_id;
 use model::{MemberId, ownership::Reason};
 
 use super::{BOUND, Candidate, Choice, ClusterEntry, Ineligible, LeaseStatus, Load, MemberLoad, Move};

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use certificates::CertificateAuthority;
-use drivers::{ObservedNode, Registry, native, registry};
+use drivers_core::{ObservedNode, Registry};
 use model::{
     MemberId,
     cluster_secrets::{self, Encrypted, Purpose, Secrets},
@@ -28,7 +28,7 @@ use crate::{
     scripted::ScriptedBackend,
 };
 
-#[path = "../../../../drivers/tests/it/native/fake.rs"]
+#[path = "../../../../drivers/openstack/tests/it/fake.rs"]
 mod fake;
 
 const TICK: Duration = Duration::from_secs(2);
@@ -40,7 +40,7 @@ pub(crate) struct Cloud {
 
 impl Cloud {
     pub(crate) fn registry(&self) -> Registry {
-        Registry::standard(&registry::Settings { openstack: Some(fake::settings(&self.backend)), ..Default::default() })
+        drivers::registry(&drivers::Settings { openstack: Some(fake::settings(&self.backend)), ..Default::default() })
             .unwrap()
             .with_dialer(Arc::new(fake::NoRoute))
     }
@@ -81,7 +81,7 @@ impl Region {
 
     /// Returns the command for a cluster whose only master can be upgraded.
     pub(crate) fn creation(&self, template: TemplateId) -> ClusterCreate {
-        let mut create = self.group.rng.creation(native::NAME, template);
+        let mut create = self.group.rng.creation(drivers_openstack::NAME, template);
         let (key, wrapped) = self.cloud.keyring.new_data_key("", *create.id.bytes()).unwrap();
         let ca = CertificateAuthority::new("kubernetes", FixedClock.now_ms()).unwrap();
         let authority = |purpose: &Purpose| cluster_secrets::CertificateAuthority {

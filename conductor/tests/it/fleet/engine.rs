@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use drivers::{
+use drivers_core::{
     Engine, Error, Mark, ObservedEngine, ObservedNode,
     engine::{Cordon, Drain, EngineNode, NodeDrain, NodeReport},
 };

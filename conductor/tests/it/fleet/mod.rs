@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use drivers::{DesiredCluster, ObservedNode, Progress};
+use drivers_core::{DesiredCluster, ObservedNode, Progress};
 use model::{
     cluster::obstacle::Obstacle,
     id::ClusterId,

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use drivers::{DesiredCluster, Error, Mark, ObservedNode, Pending, Progress, Provisioned, Provisioner, TaggedResource};
-use model::{cluster::obstacle::Obstacle, nodegroup::ROLE_MASTER, operation::Kind, template::TemplateSpec};
+use drivers_core::{
+    Credentials, DesiredCluster, Error, Mark, NodeEdit, Nodes, ObservedNode, Pending, Progress, Provisioned, Provisioner, TaggedResource,
+};
+use model::{cluster::obstacle::Obstacle, nodegroup::ROLE_MASTER, operation::Kind};
 
 use super::{Fleet, Profile};
 use crate::scripted::{ScriptedBackend, World};
@@ -109,7 +111,19 @@ impl Provisioner for FleetProvisioner {
     async fn pending(&self, cluster: &DesiredCluster, _kind: Kind) -> Result<Pending, Error> {
         Ok(Pending { description: self.read(cluster, |fleet| fleet.stalled.clone()), join_token: None })
     }
-    async fn nodes(&self, cluster: &DesiredCluster) -> Result<Option<Vec<ObservedNode>>, Error> {
+
+    fn nodes(&self) -> Option<&dyn Nodes> {
+        Some(self)
+    }
+
+    fn credentials(&self) -> Option<&dyn Credentials> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl Nodes for FleetProvisioner {
+    async fn list(&self, cluster: &DesiredCluster) -> Result<Option<Vec<ObservedNode>>, Error> {
         self.backend.call("nodes", 0, |_| Ok(())).await?;
         self.read(cluster, |fleet| {
             if fleet.busy() {
@@ -119,29 +133,40 @@ impl Provisioner for FleetProvisioner {
             Ok(Some(fleet.listed()))
         })
     }
-    async fn remove_nodes(&self, mark: &Mark, cluster: &DesiredCluster, nodes: &[String]) -> Result<Progress<()>, Error> {
-        self.change("nodes.remove", mark, cluster, nodes, Fleet::remove_nodes).await
+
+    async fn edit(&self, mark: &Mark, cluster: &DesiredCluster, edit: NodeEdit<'_>) -> Result<Progress<()>, Error> {
+        match edit {
+            NodeEdit::Remove(nodes) => self.change("nodes.remove", mark, cluster, nodes, Fleet::remove_nodes).await,
+            NodeEdit::Replace(node) => {
+                let nodes = [node.to_owned()];
+                let progress =
+                    self.change("nodes.replace", mark, cluster, &nodes, |fleet, cluster, nodes| fleet.replace(cluster, &nodes[0])).await?;
+                self.unless_full(cluster, progress)
+            }
+            NodeEdit::Surge(to, nodes) => {
+                let (nodes, image) = (nodes.to_vec(), to.image_id.clone());
+                self.change("nodes.surge", mark, cluster, &[], move |fleet, _, _| fleet.surge(&nodes, &image)).await
+            }
+            NodeEdit::Upgrade(to, nodes) => {
+                let (what, image) = (if nodes.is_empty() { "fleet.upgrade" } else { "nodes.upgrade" }, to.image_id.clone());
+                self.change(what, mark, cluster, nodes, move |fleet, _, nodes| fleet.upgrade(nodes, &image)).await
+            }
+            NodeEdit::AddSuccessors(_) => Ok(Progress::Done(())),
+            NodeEdit::Retire(_) => Err(cluster.unsupported("change a running cluster")),
+        }
     }
+
     async fn replaces_masters(&self, cluster: &DesiredCluster) -> Result<bool, Error> {
         Ok(!self.read(cluster, |fleet| fleet.profile.fixed_masters))
     }
-    async fn replace_node(&self, mark: &Mark, cluster: &DesiredCluster, node: &str) -> Result<Progress<()>, Error> {
-        let nodes = [node.to_owned()];
-        let progress =
-            self.change("nodes.replace", mark, cluster, &nodes, |fleet, cluster, nodes| fleet.replace(cluster, &nodes[0])).await?;
-        self.unless_full(cluster, progress)
-    }
-    async fn surge(&self, mark: &Mark, cluster: &DesiredCluster, to: &TemplateSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
-        let (nodes, image) = (nodes.to_vec(), to.image_id.clone());
-        self.change("nodes.surge", mark, cluster, &[], move |fleet, _, _| fleet.surge(&nodes, &image)).await
-    }
-    async fn upgrade(&self, mark: &Mark, cluster: &DesiredCluster, to: &TemplateSpec, nodes: &[String]) -> Result<Progress<()>, Error> {
-        let (what, image) = (if nodes.is_empty() { "fleet.upgrade" } else { "nodes.upgrade" }, to.image_id.clone());
-        self.change(what, mark, cluster, nodes, move |fleet, _, nodes| fleet.upgrade(nodes, &image)).await
-    }
+}
+
+#[async_trait]
+impl Credentials for FleetProvisioner {
     async fn rotate(&self, mark: &Mark, cluster: &DesiredCluster, _credentials: u64) -> Result<Progress<()>, Error> {
         self.change("rotate", mark, cluster, &[], |_, _, _| {}).await
     }
+
     async fn install_trust(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         let (id, trust) = (cluster.id, cluster.trust.clone());
         let install = move |world: &mut World| {

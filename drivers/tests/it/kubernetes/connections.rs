@@ -3,10 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use certificates::CertificateAuthority;
-use drivers::{
-    About, Access, Connector as _, DesiredCluster, Engine, Error, Hint, Identity, LogOptions, Provisioned,
-    kubernetes::{Client, KubernetesConnector},
-};
+use drivers_core::{About, Access, Connector as _, DesiredCluster, Engine, Error, Hint, Identity, LogOptions, Provisioned};
+use drivers_engines::kubernetes::{Client, KubernetesConnector};
 use futures::{StreamExt as _, stream::BoxStream};
 use testkit::backend::{Tls, kubernetes::FakeKubernetes};
 use tokio::time::timeout;
@@ -41,7 +39,7 @@ impl Server {
         let provisioned = Provisioned {
             backend_id: String::new(),
             group_backend_ids: BTreeMap::new(),
-            phase: drivers::Phase::Ready,
+            phase: drivers_core::Phase::Ready,
             api_address: Some(self.fake.listener.url()),
             network: None,
             master_addresses: Vec::new(),

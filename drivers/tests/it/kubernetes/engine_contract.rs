@@ -2,11 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use drivers::{
-    About, Access, DesiredWorkload, Engine, LogOptions, Mark, Progress,
-    contract::{self, CheckResult},
-    kubernetes::{Client, KubernetesEngine},
-};
+use drivers_contract as contract;
+use drivers_contract::CheckResult;
+use drivers_core::{About, Access, DesiredWorkload, Engine, LogOptions, Mark, Progress};
+use drivers_engines::kubernetes::{Client, KubernetesEngine};
 use futures::StreamExt;
 use model::workload::{WorkloadKind, WorkloadStatus};
 use serde_json::json;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use drivers::{Class, Error, Progress, contract};
+use drivers_contract as contract;
+use drivers_core::{Class, Error, Progress};
 use serde_json::json;
 use testkit::backend::kubernetes::{FakeKubernetes, Fault};
 
@@ -122,7 +123,7 @@ async fn refused_busy_broken_and_gone_are_distinguished() {
     elsewhere.name.namespace = "nowhere".to_owned();
     assert_eq!(engine.apply(&mark(1), &elsewhere).await.unwrap_err().class(), Class::Refused, "there is no such namespace");
     assert_eq!(
-        engine.pod_logs(&pod("web").name, None, &drivers::LogOptions::default()).await.map(|_| ()).unwrap_err().class(),
+        engine.pod_logs(&pod("web").name, None, &drivers_core::LogOptions::default()).await.map(|_| ()).unwrap_err().class(),
         Class::Gone
     );
     assert!(!exists(&fake, WEB));

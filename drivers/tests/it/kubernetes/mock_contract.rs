@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use drivers::{
-    About, Access, Caller, DesiredCluster, Hint, Progress, Registry, attach, contract, kubernetes::kubeconfig::Server, registry::Settings,
-};
+use drivers::Settings;
+use drivers_attach as attach;
+use drivers_contract as contract;
+use drivers_core::{About, Access, Caller, DesiredCluster, Hint, Progress, Registry};
+use drivers_engines::kubernetes::kubeconfig::Server;
 use futures::{StreamExt, stream::BoxStream};
 use model::{MemberId, cluster::Health, workload::WorkloadKind};
 use serde_json::json;
@@ -44,7 +46,7 @@ fn lists(fake: &FakeKubernetes) -> usize {
     fake.received().iter().filter(|request| request.verb == "api.list").count()
 }
 
-type Hints = BoxStream<'static, Result<Hint, drivers::Error>>;
+type Hints = BoxStream<'static, Result<Hint, drivers_core::Error>>;
 
 async fn next(hints: &mut Hints) -> About {
     timeout(Duration::from_secs(5), hints.next()).await.unwrap().unwrap().unwrap().about
@@ -108,7 +110,7 @@ pub(super) fn attached_with(fake: &FakeKubernetes, allow_privileged: bool) -> Re
 fn attached_at(address: String, allow_privileged: bool) -> Registry {
     let server = Server { address, access: Access::default() };
     let attach = attach::Settings { servers: BTreeMap::from([("lab".to_owned(), server)]), allow_privileged };
-    Registry::standard(&Settings { attach: Some(attach), ..Settings::default() }).unwrap()
+    drivers::registry(&Settings { attach: Some(attach), ..Settings::default() }).unwrap()
 }
 
 pub(super) fn bay(number: u128) -> DesiredCluster {
@@ -124,7 +126,7 @@ async fn bays_on_one_server_have_a_namespace_each_and_see_nothing_of_each_other(
     for number in [1, 2] {
         let desired = bay(number);
         let provisioner = registry.provisioner(&desired).unwrap();
-        let mark = drivers::Mark { cluster: desired.id, ..mark(1) };
+        let mark = drivers_core::Mark { cluster: desired.id, ..mark(1) };
         let Progress::Done(made) = provisioner.create(&mark, &desired).await.unwrap() else { panic!("it is made at once") };
         assert_eq!(provisioner.look(&desired).await.unwrap(), Some(made.clone()));
         assert_eq!(provisioner.create(&mark, &desired).await.unwrap(), Progress::Done(made.clone()), "it is adopted");
@@ -161,7 +163,7 @@ async fn network_policy_treats_non_pod_addresses_as_external() {
     let third = json!({"spec": {"podCIDR": "10.1.1.0/24", "podCIDRs": ["10.1.1.0/24", "fd00::/64"]}});
     fake.with(|api| api.set("/api/v1/nodes/n3", third));
     let desired = bay(1);
-    let mark = drivers::Mark { cluster: desired.id, ..mark(1) };
+    let mark = drivers_core::Mark { cluster: desired.id, ..mark(1) };
     attached(&fake).provisioner(&desired).unwrap().create(&mark, &desired).await.unwrap();
     let path = format!("/apis/networking.k8s.io/v1/namespaces/jeroboam-{}/networkpolicies/jeroboam-tenant", desired.id);
     let policy = fake.with(|api| api.get(&path));

@@ -12,11 +12,9 @@ mod server;
 
 use std::sync::Arc;
 
-use drivers::{
-    Access, DesiredWorkload, Engine, Mark, WorkloadName,
-    contract::Fixture,
-    kubernetes::{Client, KubernetesEngine},
-};
+use drivers_contract::Fixture;
+use drivers_core::{Access, DesiredWorkload, Engine, Mark, WorkloadName};
+use drivers_engines::kubernetes::{Client, KubernetesEngine};
 use model::{
     id::{ClusterId, OperationId},
     workload::WorkloadKind,

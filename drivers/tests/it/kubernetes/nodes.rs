@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use drivers::{
+use drivers_core::{
     Access, Class, Engine, Mark,
     engine::{Cordon, Drain, EngineNode, NodeDrain},
-    kubernetes::{Client, KubernetesEngine},
 };
+use drivers_engines::kubernetes::{Client, KubernetesEngine};
 use model::cluster::Health;
 use serde_json::{Value, json};
 use testkit::backend::kubernetes::{FakeKubernetes, Fault};

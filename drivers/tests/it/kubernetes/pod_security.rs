@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use drivers::{DesiredWorkload, Engine, Error, Progress, Registry};
+use drivers_core::{DesiredWorkload, Engine, Error, Progress, Registry};
 use model::workload::WorkloadKind;
 use serde_json::{Value, json};
 use testkit::backend::kubernetes::{FakeKubernetes, Fault};

@@ -3,10 +3,8 @@
 
 use std::{io::Write, path::PathBuf, sync::Arc, time::Duration};
 
-use drivers::{
-    Access, Engine,
-    kubernetes::{Client, KubernetesEngine, kubeconfig},
-};
+use drivers_core::{Access, Engine};
+use drivers_engines::kubernetes::{Client, KubernetesEngine, kubeconfig};
 use http::{Method, Request, Response, header::CONTENT_TYPE};
 use kube::{
     client::Body,

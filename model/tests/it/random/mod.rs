@@ -368,17 +368,18 @@ struct Submitted {
 }
 
 fn asked() -> impl Strategy<Value = Submitted> {
+    // Without boxes, the tree of values nearly fills the stack.
     let command = prop_oneof![
-        2 => members(),
-        2 => templates(),
-        3 => clusters(),
-        3 => rolling(),
-        2 => groups(),
-        5 => reports(),
-        1 => sinks(),
-        1 => key_pairs(),
-        2 => workloads(),
-        4 => maintenance::commands(),
+        2 => members().boxed(),
+        2 => templates().boxed(),
+        3 => clusters().boxed(),
+        3 => rolling().boxed(),
+        2 => groups().boxed(),
+        5 => reports().boxed(),
+        1 => sinks().boxed(),
+        1 => key_pairs().boxed(),
+        2 => workloads().boxed(),
+        4 => maintenance::commands().boxed(),
     ];
     let limit = proptest::option::weighted(0.2, 0_u32..3);
     let actor =

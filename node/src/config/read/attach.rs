@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use drivers::{attach, kubernetes::kubeconfig};
-use manifest::{AddressPolicy, Range};
+use drivers_attach as attach;
+use drivers_engines::kubernetes::kubeconfig;
+use manifest::{AddressPolicy, parse_range};
 
 use super::{Error, Reader};
 
@@ -24,7 +25,7 @@ impl Reader<'_> {
 
     /// Reads a list of address ranges.
     pub(super) fn reach(&self, key: &str) -> Result<AddressPolicy, Error> {
-        let ranges: Result<Vec<Range>, _> = self.list(key)?.iter().map(|range| range.parse()).collect();
+        let ranges: Result<Vec<_>, _> = self.list(key)?.iter().map(|range| parse_range(range)).collect();
         ranges.map(|allowed| AddressPolicy { allowed }).map_err(|error| self.invalid(key, &error.to_string()))
     }
 }

@@ -2,17 +2,14 @@
 
 use std::num::NonZeroU32;
 
-use drivers::{
-    cloud::{addons::Catalog, settings::Settings},
-    native,
-    trust::Recipients,
-};
-use openstack::{Credentials, DomainRef, Scope, Secret, User};
+use drivers_cloud::{addons::Catalog, settings::Settings};
+use drivers_core::trust::Recipients;
+use openstack_client::{Credentials, DomainRef, Scope, Secret, User};
 
 use super::{Error, Reader};
 
 impl Reader<'_> {
-    pub(super) fn openstack(&self, _auth_url: &str) -> Result<native::Settings, Error> {
+    pub(super) fn openstack(&self, _auth_url: &str) -> Result<drivers_openstack::Settings, Error> {
         let (section, key) = ("drivers.openstack", "drivers.openstack.api_url");
         let cloud = self.cloud(section, self.cloud_user(section, "")?)?;
         let url = self.text(key)?.trim().trim_end_matches('/').trim_end_matches("/v1");
@@ -22,7 +19,7 @@ impl Reader<'_> {
             return Err(self.invalid(key, "must be the https URL at which nodes reach this API, such as https://cloud.example:9511/v1"));
         }
         let limit = |key| self.number::<u32>(key, 1, 10_000).map(|limit| NonZeroU32::new(limit).unwrap_or(NonZeroU32::MIN));
-        Ok(native::Settings {
+        Ok(drivers_openstack::Settings {
             cloud,
             join_url: format!("{url}/v1/join"),
             autoscaler_address: self.optional("autoscaler.advertise", Self::autoscaler_address)?,
@@ -35,12 +32,12 @@ impl Reader<'_> {
         })
     }
 
-    fn snapshot_store(&self, key: &str) -> Result<native::Store, Error> {
+    fn snapshot_store(&self, key: &str) -> Result<drivers_openstack::Store, Error> {
         let (text, access) = (self.text(key)?.trim(), "drivers.openstack.s3_access_key");
         let (access_key, secret) = (self.text(access)?.trim().to_owned(), "drivers.openstack.s3_secret_key_file");
         if text.starts_with('/') {
             let unused = || self.invalid(access, "must be empty if snapshot_store is a directory");
-            return if access_key.is_empty() { Ok(native::Store::Directory(text.into())) } else { Err(unused()) };
+            return if access_key.is_empty() { Ok(drivers_openstack::Store::Directory(text.into())) } else { Err(unused()) };
         }
         let is_url = |uri: http::Uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some_and(|host| !host.is_empty());
         let url = text
@@ -50,7 +47,7 @@ impl Reader<'_> {
         let (endpoint, bucket) =
             url.ok_or_else(|| self.invalid(key, "must be an absolute path, or a URL that ends with a bucket's name"))?;
         let missing = |key| self.invalid(key, "must be set if snapshot_store is a bucket");
-        Ok(native::Store::S3 {
+        Ok(drivers_openstack::Store::S3 {
             endpoint: format!("{endpoint}/"),
             bucket: bucket.to_owned(),
             region: self.text("drivers.openstack.s3_region")?.trim().to_owned(),
@@ -182,8 +179,8 @@ mod tests {
 
     #[test]
     fn the_interface_is_public_unless_another_is_named() {
-        assert_eq!(load(&[]).unwrap().interface, openstack::Interface::Public);
-        assert_eq!(load(&[("drivers.heat.interface", "internal")]).unwrap().interface, openstack::Interface::Internal);
+        assert_eq!(load(&[]).unwrap().interface, openstack_client::Interface::Public);
+        assert_eq!(load(&[("drivers.heat.interface", "internal")]).unwrap().interface, openstack_client::Interface::Internal);
         assert!(load(&[("drivers.heat.interface", "private")]).unwrap_err().contains("drivers.heat.interface private is not a valid"));
     }
 

@@ -27,23 +27,23 @@ impl Reader<'_> {
         }))
     }
 
-    fn credentials(&self) -> Result<openstack::Credentials, Error> {
+    fn credentials(&self) -> Result<openstack_client::Credentials, Error> {
         let text = |key: &str| self.optional(key, |read, key| Ok(read.text(key)?.to_owned()));
         if let Some(id) = text("keystone.application_credential_id")? {
             let secret = self.secret("keystone.application_credential_secret", "keystone.application_credential_secret_file")?;
-            return Ok(openstack::Credentials::Application { id, secret });
+            return Ok(openstack_client::Credentials::Application { id, secret });
         }
         let hint = "must be given (or keystone.application_credential_id), so that tokens can be validated";
         let name = text("keystone.username")?.ok_or_else(|| self.invalid("keystone.username", hint))?;
         let project = text("keystone.project_name")?.ok_or_else(|| self.invalid("keystone.project_name", "must be given"))?;
         let realm = |id: &str, name: &str| {
             let named = self.text(name)?.to_owned();
-            Ok::<_, Error>(text(id)?.map_or(openstack::DomainRef::Name(named), openstack::DomainRef::Id))
+            Ok::<_, Error>(text(id)?.map_or(openstack_client::DomainRef::Name(named), openstack_client::DomainRef::Id))
         };
-        Ok(openstack::Credentials::Password {
-            user: openstack::User::Name { name, domain: realm("keystone.user_domain_id", "keystone.user_domain_name")? },
+        Ok(openstack_client::Credentials::Password {
+            user: openstack_client::User::Name { name, domain: realm("keystone.user_domain_id", "keystone.user_domain_name")? },
             password: self.secret("keystone.password", "keystone.password_file")?,
-            scope: openstack::Scope::ProjectNamed {
+            scope: openstack_client::Scope::ProjectNamed {
                 name: project,
                 domain: realm("keystone.project_domain_id", "keystone.project_domain_name")?,
             },
@@ -51,9 +51,11 @@ impl Reader<'_> {
     }
 
     /// Reads a secret from `key`, or else from the file named by the key `file`.
-    pub(super) fn secret(&self, key: &str, file: &str) -> Result<openstack::Secret, Error> {
+    pub(super) fn secret(&self, key: &str, file: &str) -> Result<openstack_client::Secret, Error> {
         let from_file = self.optional(file, Self::password_file)?;
         let secret = self.optional(key, |read, key| Ok(read.text(key)?.to_owned()))?.or(from_file);
-        secret.map(openstack::Secret::new).ok_or_else(|| self.invalid(file, &format!("must name a file with the secret (or set {key})")))
+        secret
+            .map(openstack_client::Secret::new)
+            .ok_or_else(|| self.invalid(file, &format!("must name a file with the secret (or set {key})")))
     }
 }

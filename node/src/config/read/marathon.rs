@@ -1,13 +1,13 @@
 //! `[drivers.marathon]`
 
-use drivers::{Access, Identity, mesos};
+use drivers_core::{Access, Identity};
 
 use super::{Error, Reader};
 
 impl Reader<'_> {
     /// Each entry is `name=address` or `name=address,master,…`; an empty list disables the driver.
-    pub(super) fn marathon(&self, key: &str) -> Result<Option<mesos::Settings>, Error> {
-        let mut settings = mesos::Settings::default();
+    pub(super) fn marathon(&self, key: &str) -> Result<Option<drivers_marathon::Settings>, Error> {
+        let mut settings = drivers_marathon::Settings::default();
         let access = self.marathon_access()?;
         for entry in self.list(key)? {
             let Some((name, addresses)) = entry.split_once('=').filter(|(name, addresses)| !name.is_empty() && !addresses.is_empty())
@@ -16,7 +16,9 @@ impl Reader<'_> {
             };
             let mut addresses = addresses.split(',').map(|address| address.trim().to_owned());
             let address = addresses.next().unwrap_or_default();
-            settings.servers.insert(name.to_owned(), mesos::Server { address, masters: addresses.collect(), access: access.clone() });
+            settings
+                .servers
+                .insert(name.to_owned(), drivers_marathon::Server { address, masters: addresses.collect(), access: access.clone() });
         }
         Ok((!settings.servers.is_empty()).then_some(settings))
     }

@@ -1,7 +1,7 @@
 //! `[tracing]`
 
 use http::Uri;
-use openstack::Secret;
+use openstack_client::Secret;
 
 use super::{Error, Reader};
 use crate::telemetry::otlp::Settings;

@@ -1,7 +1,7 @@
 //! `[keystone] trustee_domain_…`: the trustee domain, its administrator, and the delegated roles.
 
-use drivers::trust;
-use openstack::{Credentials, DomainRef, Scope, User};
+use drivers_core::trust;
+use openstack_client::{Credentials, DomainRef, Scope, User};
 
 use super::{Error, Reader};
 use crate::config::Keystone;

@@ -27,6 +27,7 @@ const RULES: &[Rule] = &[
     ("quotas", "max_clusters_per_project", "api.default_quota", integer),
     ("drivers", "disabled_drivers", "api.disabled_drivers", list),
     ("drivers", "openstack_ca_file", "drivers.heat.node_ca_file", text),
+    ("drivers", "openstack_ca_file", "drivers.openstack.node_ca_file", text),
     ("certificates", "cert_manager_type", "secrets.certificate_store", certificate_store),
     // No certificate outlasts its CA, which is valid for five years.
     ("x509", "term_of_validity", "api.certificate_days", |found| Ok(Some(found.integer()?.min(1825).to_string()))),
@@ -187,7 +188,7 @@ fn log_filter(found: &Found) -> Converted {
 }
 
 fn interface(found: &Found) -> Converted {
-    let interface: openstack::Interface = found.text.parse().map_err(|_| found.invalid("must be public, internal or admin"))?;
+    let interface: openstack_client::Interface = found.text.parse().map_err(|_| found.invalid("must be public, internal or admin"))?;
     Ok(Some(interface.as_str().to_owned()))
 }
 

@@ -25,8 +25,8 @@ fn sample_becomes_a_valid_configuration() {
     assert_eq!(config.api.cors_origins, ["https://dashboard.example", "https://console.example"]);
     let keystone = config.keystone.unwrap();
     assert_eq!((keystone.auth_url.as_str(), keystone.region.as_deref()), ("http://controller:5000/v3", Some("RegionOne")));
-    assert_eq!((keystone.interface, keystone.settings.cache_ttl), (openstack::Interface::Internal, Duration::from_secs(120)));
-    let openstack::Credentials::Password { password, .. } = keystone.credentials else { panic!("no password") };
+    assert_eq!((keystone.interface, keystone.settings.cache_ttl), (openstack_client::Interface::Internal, Duration::from_secs(120)));
+    let openstack_client::Credentials::Password { password, .. } = keystone.credentials else { panic!("no password") };
     assert_eq!(password.expose(), "service-secret $ #1");
     assert_eq!(config.drivers.trusts.unwrap().roles, ["member", "load-balancer_member"]);
 }
@@ -48,6 +48,14 @@ fn translation_keeps_the_limits_on_certificates_and_network_drivers() {
     assert_eq!(api("[x509]\nterm_of_validity = 3650\n").certificate_lifetime, Duration::from_secs(1825 * 86_400));
     let lists = "[cluster_template]\nkubernetes_allowed_network_drivers = calico, cilium\nswarm_allowed_network_drivers = all\n";
     assert_eq!(api(lists).network_drivers, [("kubernetes".to_owned(), vec!["calico".to_owned(), "cilium".to_owned()])].into());
+}
+
+#[test]
+fn both_cloud_drivers_get_the_nodes_ca() {
+    let translation =
+        translated(&[("magnum.conf", SAMPLE), ("site.conf", "[drivers]\nopenstack_ca_file = /etc/cloud.pem\n")], true).unwrap();
+    loaded(&translation);
+    assert_eq!(serde_json::to_string(&translation).unwrap().matches(r#"node_ca_file = \"/etc/cloud.pem"#).count(), 2);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
-use drivers::tunnel::{Dialer, Stream};
+use drivers_core::tunnel::{Dialer, Stream};
 use futures::{SinkExt, StreamExt};
 use http::{HeaderValue, Request, Response};
 use http_body_util::BodyExt;
@@ -13,7 +13,7 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo},
     server::conn::auto,
 };
-use openstack::{Error, HttpResponse, Transport};
+use openstack_client::{Error, HttpResponse, Transport};
 use rcgen::{CertificateParams, DnType, Issuer, KeyPair};
 use serde_json::json;
 use testkit::backend::{

@@ -76,7 +76,7 @@ pub(crate) const BUGS: [Bug; 11] = [
     Bug {
         name: "m9",
         what: "a resumed step creates a duplicate instead of adopting the resource",
-        place: "drivers/src/docker/containers.rs",
+        place: "drivers/engines/src/docker/containers.rs",
         checks: &[Check { package: "drivers", test: "adopting::lost_create_is_adopted_by_the_next_owner" }],
     },
     Bug {

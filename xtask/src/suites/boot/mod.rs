@@ -139,7 +139,7 @@ impl Nodes {
             files::copy("scripts/boot/stand-in", &format!("{work}/stand-ins/{name}"))?;
         }
         files::copy("scripts/boot/flanneld", &format!("{work}/stand-ins/"))?;
-        files::copy("drivers/src/boot/confine.sh", &format!("{work}/"))?;
+        files::copy("drivers/boot/src/confine.sh", &format!("{work}/"))?;
         let options = (coe.furnish)(self, &root)?;
         docker::import(&root, &self.name, &[&format!("ENV PATH={PATH}")])?;
         Ok(options)
@@ -153,7 +153,7 @@ impl Nodes {
             .scripts
             .iter()
             .chain([&own.as_str()])
-            .map(|name| files::read(&format!("drivers/src/boot/{name}.sh")))
+            .map(|name| files::read(&format!("drivers/boot/src/{name}.sh")))
             .collect::<Result<String>>()?;
         let (certificate, key) = (files::read(&format!("{work}/old.crt"))?, files::read(&format!("{work}/old.key"))?);
         let values = [("api", coe.api_port), ("master", &master), ("role", role), ("address", &address), ("cloud", cloud)];

@@ -13,7 +13,10 @@ impl Method for Git {
     fn install(&self, _: &str) -> Result<()> {
         let (url, head, root) =
             (format!("file://{}", files::checkout("")), cmd!("git rev-parse HEAD").read()?, format!("{}/root", self.work));
-        let install = cargo::release(&["install", "--locked", "--git", &url, "--rev", &head, "--root", &root, "jeroboam"])?;
+        let install = cargo::as_user(&["install", "--locked", "--git", &url, "--rev", &head, "--root", &root, "jeroboam"])?;
+        // Cargo compiles RocksDB again after each build that has linked the cached library.
+        crate::install::debian(&["ccache"])?;
+        let install = install.env("CXX", "ccache g++").env("CCACHE_SLOPPINESS", "time_macros");
         // The build script must find the commit by itself, as it does for users.
         cargo::apart(install, &head)?.env("JEROBOAM_COMMIT", "").directory(&self.work).run()?;
         let version = cmd!("{root}/bin/jeroboam --version").read()?;

@@ -1,7 +1,7 @@
 //! The fake cloud: Keystone, Heat, Nova, Cinder, Glance, Neutron, Octavia and Barbican, as far as the product calls them.
 //!
 //! Resources are JSON objects in [`Resources`], which tests read and change directly. Actions on stacks, servers, load balancers and volumes end later, as the
-//! [`Pace`] says. Each service can be given a [`Fault`]. `drivers/openstack/tests/it/contract.rs` runs the same tests on this fake and on a
+//! [`Pace`] says. Each service can be given a [`Fault`]. `lib/openstack-client/tests/it/contract.rs` runs the same tests on this fake and on a
 //! real cloud.
 
 mod block_storage;

@@ -1,0 +1,245 @@
+//! A blocking client of the REST API that outlasts a failover.
+//!
+//! Each write has an idempotency key, so any request can be repeated, also at another member, without a second effect.
+
+mod request;
+mod stream;
+
+use std::{cell::Cell, time::Duration};
+
+use http::{HeaderName, HeaderValue, Method, StatusCode, header::RETRY_AFTER};
+use openstack_client::{BodyStream, HttpResponse, Limits, Profile, Session, Target};
+use serde_json::Value;
+use tokio::{runtime::Runtime, time::Instant};
+
+use crate::Error;
+pub use request::Request;
+pub(crate) use stream::{Event, Events};
+
+/// The service, under all the types that catalogs have used for Magnum.
+pub const MEMBERS: Target =
+    Target { name: "Jeroboam", kinds: &["container-infra", "container-infrastructure-management", "container"], version: "/v1" };
+/// The service types under which `clouds.yaml` has options for Magnum. `container` is left out: there it means Zun.
+pub const OPTION_TYPES: [&str; 3] = ["container-infrastructure-management", "container-infrastructure", "container-infra"];
+
+const FIRST_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
+const MAX_PAGES: usize = 10_000;
+/// A page ends after 8 MiB, with the object that crosses that size.
+const MAX_RESPONSE: usize = 32 << 20;
+
+/// A successful response.
+#[derive(Debug)]
+pub struct Response {
+    pub(crate) status: StatusCode,
+    /// The log index at which the response was produced.
+    pub(crate) index: u64,
+    /// Null if there is none.
+    pub body: Value,
+}
+
+/// The endpoints of the API, with a login.
+#[derive(Debug)]
+pub struct Api {
+    /// One for each endpoint.
+    sessions: Vec<Session>,
+    /// The session that gets the next attempt.
+    current: Cell<usize>,
+    /// The time for which a failing request is repeated.
+    patience: Duration,
+    runtime: Runtime,
+}
+
+impl Api {
+    /// Creates a client for these endpoints, or else for that of the profile.
+    pub fn new(profile: &Profile, endpoints: &[String], patience: Duration) -> Result<Self, Error> {
+        let limits = Limits { whole: request::ENGINE_TIMEOUT, bytes: MAX_RESPONSE, ..Limits::default() };
+        let session = || profile.service_session(limits, &OPTION_TYPES).map_err(convert);
+        let sessions = match endpoints {
+            [] => vec![session()?],
+            _ => endpoints.iter().map(|url| Ok(session()?.with_endpoint(Some(url)))).collect::<Result<_, Error>>()?,
+        };
+        Ok(Self { sessions, current: Cell::new(0), patience, runtime: cloud_runtime(profile)? })
+    }
+
+    /// Creates a client that sends a static token.
+    pub fn with_token(token: &str, endpoints: &[String], patience: Duration) -> Result<Self, Error> {
+        let options = [("OS_TOKEN", token), ("OS_ENDPOINT", endpoints.first().map_or("", String::as_str))];
+        let profile = Profile::find(None, &options.map(|(name, value)| (name.to_owned(), value.to_owned())).into()).map_err(convert)?;
+        Self::new(&profile.ok_or_else(|| Error::Usage("the token or the URL is empty".to_owned()))?, endpoints, patience)
+    }
+
+    /// Sends a request, and fails unless it succeeds.
+    pub fn send(&self, request: &Request) -> Result<Response, Error> {
+        self.block_on(self.send_async(request))
+    }
+
+    /// [`Self::send`] for use within [`Self::block_on`].
+    pub(crate) async fn send_async(&self, request: &Request) -> Result<Response, Error> {
+        parse(&self.repeat(request).await?.0)
+    }
+
+    /// Sends a request whose response lasts, and returns its body. Only the request is repeated, not a body that breaks off.
+    pub async fn open(&self, request: &Request) -> Result<BodyStream, Error> {
+        let (response, body) = self.repeat(&Request { is_streamed: true, ..request.clone() }).await?;
+        parse(&response)?;
+        body.ok_or_else(|| invalid_response("the body is missing"))
+    }
+
+    /// Runs a future on the client's runtime.
+    pub fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
+        self.runtime.block_on(work)
+    }
+
+    /// Like [`Self::send`], but returns `None` for these statuses.
+    pub(crate) fn send_unless(&self, request: &Request, statuses: &[StatusCode]) -> Result<Option<Response>, Error> {
+        let (response, _) = self.runtime.block_on(self.repeat(request))?;
+        (!statuses.contains(&response.status)).then(|| parse(&response)).transpose()
+    }
+
+    /// Returns the list under `key`, from all pages.
+    pub(crate) fn list(&self, request: &Request, key: &str) -> Result<Vec<Value>, Error> {
+        let (mut request, mut all) = (request.clone(), Vec::new());
+        for _ in 0..MAX_PAGES {
+            let mut page = self.send(&request)?.body;
+            all.append(page.get_mut(key).and_then(Value::as_array_mut).ok_or_else(|| invalid_response(&format!("{key} is missing")))?);
+            // Only the link's query is used: its host may be unreachable from here, and must not get the token.
+            let Some((_, query)) = page["next"].as_str().and_then(|link| link.split_once('?')) else { return Ok(all) };
+            request.path = format!("{}?{query}", request.path.split('?').next().unwrap_or_default());
+        }
+        Err(invalid_response(&format!("the list has over {MAX_PAGES} pages")))
+    }
+
+    pub(crate) fn sleep(&self, duration: Duration) {
+        self.runtime.block_on(async { tokio::time::sleep(duration).await });
+    }
+
+    async fn repeat(&self, request: &Request) -> Result<(HttpResponse, Option<BodyStream>), Error> {
+        let (mut first_failure, mut backoff, mut is_in_doubt) = (None, FIRST_BACKOFF, false);
+        loop {
+            let (problem, wait) = match self.attempt(request).await {
+                Ok(exchange) if !is_transient(&exchange.0) => return Ok(exchange),
+                Ok((response, _)) => {
+                    is_in_doubt |= response.status != StatusCode::TOO_MANY_REQUESTS;
+                    (describe(&response), retry_after(&response).unwrap_or(backoff))
+                }
+                Err(error @ openstack_client::Error::Credentials(_)) => return Err(convert(error)),
+                Err(error) if !error.is_transient() => return Err(convert(error)),
+                Err(error) => {
+                    is_in_doubt |= !matches!(error, openstack_client::Error::Unreachable { .. });
+                    (error.to_string(), backoff)
+                }
+            };
+            let problem = printable(&problem);
+            if first_failure.get_or_insert_with(Instant::now).elapsed() + wait > self.patience {
+                let is_write = request.method != Method::GET && !request.is_dry_run;
+                let doubt = if is_write && is_in_doubt { "; the request may have taken effect" } else { "" };
+                return Err(Error::Unreachable(problem + doubt));
+            }
+            if backoff == FIRST_BACKOFF {
+                eprintln!("retrying for up to {} s: {problem}", self.patience.as_secs());
+            }
+            self.current.set((self.current.get() + 1) % self.sessions.len());
+            tokio::time::sleep(wait).await;
+            backoff = MAX_BACKOFF.min(2 * backoff);
+        }
+    }
+
+    async fn attempt(&self, request: &Request) -> Result<(HttpResponse, Option<BodyStream>), openstack_client::Error> {
+        let headers = [
+            ("openstack-api-version", Some("container-infra 1.14".to_owned())),
+            ("x-openstack-request-id", Some(request.global_id())),
+            ("idempotency-key", (request.method != Method::GET).then(|| request.id.to_string())),
+            ("jeroboam-dry-run", request.is_dry_run.then(|| "true".to_owned())),
+        ];
+        let header = |(name, value): (_, Option<String>)| Some((HeaderName::from_static(name), HeaderValue::try_from(value?).ok()?));
+        let headers = Vec::from_iter(headers.into_iter().filter_map(header));
+        let session = &self.sessions[self.current.get()];
+        let response =
+            session.exchange((MEMBERS, request.method.clone(), &request.path), request.body.as_ref(), &headers, request.is_streamed);
+        let timed_out = |_| openstack_client::Error::TimedOut { service: MEMBERS.name.to_owned(), limit: request.timeout };
+        tokio::time::timeout(request.timeout, response).await.map_err(timed_out)?
+    }
+}
+
+/// Starts a runtime for calls to the cloud, and warns if they will not verify certificates.
+pub fn cloud_runtime(profile: &Profile) -> Result<Runtime, Error> {
+    if profile.is_insecure() {
+        eprintln!("jeroboam: warning: server certificates are not verified, because the cloud's settings turn that off");
+    }
+    tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::system("failed to start the async runtime"))
+}
+
+/// Whether another attempt could get another response.
+fn is_transient(response: &HttpResponse) -> bool {
+    match response.status {
+        StatusCode::TOO_MANY_REQUESTS | StatusCode::GATEWAY_TIMEOUT => true,
+        // A container operation that has failed is the stored result of its key.
+        StatusCode::SERVICE_UNAVAILABLE => !response.headers.contains_key("jeroboam-replayed"),
+        // A load balancer's means that its member died. A member's is the result of the request.
+        StatusCode::BAD_GATEWAY => !response.headers.contains_key("x-openstack-request-id"),
+        _ => false,
+    }
+}
+
+fn number(response: &HttpResponse, header: &str) -> Option<u64> {
+    response.headers.get(header)?.to_str().ok()?.parse().ok()
+}
+
+fn retry_after(response: &HttpResponse) -> Option<Duration> {
+    number(response, RETRY_AFTER.as_str()).map(|seconds| Duration::from_secs(seconds.clamp(1, 86_400)))
+}
+
+fn describe(response: &HttpResponse) -> String {
+    format!("{} (HTTP {})", response.message(), response.status.as_u16())
+}
+
+fn parse(response: &HttpResponse) -> Result<Response, Error> {
+    if !response.status.is_success() {
+        return Err(Error::Refused(printable(&describe(response))));
+    }
+    let body = if response.body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&response.body) };
+    let body = body.map_err(|error| invalid_response(&error.to_string()))?;
+    Ok(Response { status: response.status, index: number(response, "jeroboam-index").unwrap_or(0), body })
+}
+
+pub(crate) fn convert(error: openstack_client::Error) -> Error {
+    match error {
+        openstack_client::Error::Settings(message) => Error::Usage(message),
+        _ => Error::Refused(printable(&error.to_string())),
+    }
+}
+
+pub(crate) fn invalid_response(reason: &str) -> Error {
+    Error::Refused(format!("the API sent an invalid response: {reason}"))
+}
+
+/// Escapes the characters with which another user's text could control the terminal, or forge or reorder lines.
+pub(crate) fn printable(text: &str) -> String {
+    let is_unsafe = |char: char| char.is_control() || matches!(char, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    text.chars().map(|char| if is_unsafe(char) { char.escape_default().to_string() } else { char.to_string() }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_response_that_could_change_is_retried() {
+        let (member, replayed) = ("x-openstack-request-id", "jeroboam-replayed");
+        for (status, header, expected) in [
+            (429, member, true),
+            (503, member, true),
+            (503, replayed, false),
+            (502, "server", true),
+            (502, member, false),
+            (504, "server", true),
+            (500, member, false),
+            (409, member, false),
+        ] {
+            let headers = [(HeaderName::from_static(header), HeaderValue::from_static("1"))].into_iter().collect();
+            let response = HttpResponse { status: StatusCode::from_u16(status).unwrap(), headers, body: bytes::Bytes::new() };
+            assert_eq!(is_transient(&response), expected, "{status} {header}");
+        }
+    }
+}

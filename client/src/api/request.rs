@@ -1,0 +1,104 @@
+//! A request to the REST API.
+
+use std::time::Duration;
+
+use http::Method;
+use input::percent::encoded;
+use serde_json::Value;
+use uuid::Uuid;
+
+use crate::Error;
+
+/// Longer than a member's default limit for a request.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// Longer than a member waits for a container engine by default.
+pub(super) const ENGINE_TIMEOUT: Duration = Duration::from_secs(150);
+
+/// A request that can be repeated.
+#[derive(Clone, Debug)]
+pub struct Request {
+    pub(super) method: Method,
+    /// The path below `/v1`, with the query.
+    pub(super) path: String,
+    pub(super) body: Option<Value>,
+    /// The idempotency key and the global request ID. All attempts have the same.
+    pub(super) id: Uuid,
+    pub(super) timeout: Duration,
+    pub(super) is_dry_run: bool,
+    /// Whether the response is read as it arrives. The timeout then ends with its head.
+    pub(super) is_streamed: bool,
+}
+
+impl Request {
+    /// Creates a request for a path that is already encoded.
+    #[expect(clippy::disallowed_methods, reason = "no simulation runs the client")]
+    pub(crate) fn raw(method: Method, path: String) -> Self {
+        Self { method, path, body: None, id: Uuid::new_v4(), timeout: TIMEOUT, is_dry_run: false, is_streamed: false }
+    }
+
+    /// Creates a request for a path of these segments. It fails for one that would select another route, even when encoded.
+    pub fn new(method: Method, segments: &[&str]) -> Result<Self, Error> {
+        if let Some(name) = segments.iter().find(|segment| matches!(**segment, "" | "." | ".." | "detail")) {
+            return Err(Error::Usage(format!("{name:?} cannot be used as a name; give the UUID")));
+        }
+        Ok(Self::raw(method, segments.iter().map(|segment| format!("/{}", encoded(segment))).collect()))
+    }
+
+    /// [`Self::new`] for a read.
+    pub fn get(segments: &[&str]) -> Result<Self, Error> {
+        Self::new(Method::GET, segments)
+    }
+
+    /// Adds a query parameter, if it has a value.
+    pub(crate) fn query(mut self, name: &str, value: Option<impl ToString>) -> Self {
+        if let Some(value) = value {
+            let separator = if self.path.contains('?') { '&' } else { '?' };
+            self.path += &format!("{separator}{name}={}", encoded(&value.to_string()));
+        }
+        self
+    }
+
+    /// Sets the body. An object's null fields are left out, so that they get the server's defaults.
+    pub fn json(self, mut body: Value) -> Self {
+        body.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| !value.is_null()));
+        self.body(body)
+    }
+
+    pub(crate) fn body(self, body: Value) -> Self {
+        Self { body: Some(body), ..self }
+    }
+
+    /// Allows for a response that comes only when a container engine has acted.
+    pub(crate) fn waits_for_engine(self) -> Self {
+        self.timeout(ENGINE_TIMEOUT)
+    }
+
+    /// Sets the time limit of each attempt.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    pub(crate) fn dry_run(self) -> Self {
+        Self { is_dry_run: true, ..self }
+    }
+
+    /// Returns the `global_request_id` of the events that this request causes.
+    pub(crate) fn global_id(&self) -> String {
+        format!("req-{}", self.id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_stays_one_segment_and_a_value_one_parameter() {
+        let request = Request::get(&["clusters", "a/../b?c#d %\n"]).unwrap();
+        let request = request.query("name", Some("x&y=+")).query("status", None::<&str>).query("limit", Some(2));
+        assert_eq!(request.path, "/clusters/a%2F..%2Fb%3Fc%23d%20%25%0A?name=x%26y%3D%2B&limit=2");
+        for name in ["", ".", "..", "detail"] {
+            assert_eq!(Request::new(Method::DELETE, &["clusters", name]).unwrap_err().exit_code(), 2, "{name}");
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! `jeroboam cluster`
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use http::Method;
+use serde_json::{Value, json};
+
+use super::{
+    Client,
+    access::Access,
+    change::{Change, DEFAULT_TIMEOUT, Wait},
+    events::Events,
+    fields::{self, Pair, Patch, parse_pair},
+    operation::Operation,
+    progress::Progress,
+    render,
+    snapshot::Snapshot,
+};
+use crate::{Error, api::Request, parse_duration};
+
+const CLUSTERS: &str = "clusters";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Cluster {
+    /// List the project's clusters
+    List {
+        /// Only those with this name; a trailing * matches any text
+        #[arg(long)]
+        name: Option<String>,
+        /// Only those with this status; a leading * matches any text, as in '*_FAILED'
+        #[arg(long)]
+        status: Option<String>,
+    },
+    /// Show a cluster
+    Show(Named),
+    /// Create a cluster
+    Create(Create),
+    /// Change a cluster's flavors, labels, add-ons or number of masters
+    Update {
+        #[command(flatten)]
+        target: Named,
+        #[command(flatten)]
+        patch: Patch,
+        #[command(flatten)]
+        rollout: Rollout,
+    },
+    /// Set the number of nodes
+    Resize {
+        #[command(flatten)]
+        target: Named,
+        #[command(flatten)]
+        resize: NewSize,
+        /// The node group [default: default-worker]
+        #[arg(long)]
+        nodegroup: Option<String>,
+    },
+    /// Move a cluster to another template, with its image and its version of Kubernetes
+    Upgrade {
+        #[command(flatten)]
+        target: Named,
+        /// The new template's name or UUID
+        template: String,
+        /// Upgrade only this node group
+        #[arg(long)]
+        nodegroup: Option<String>,
+        #[command(flatten)]
+        rollout: Rollout,
+    },
+    /// Delete a cluster, with its containers and snapshots
+    Delete {
+        #[command(flatten)]
+        target: Named,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// Show the progress until a cluster is idle or deleted, and fail if its last change has failed
+    Wait {
+        #[command(flatten)]
+        target: Named,
+        /// Stop waiting after this long [default: 24h]
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+        timeout: Option<Duration>,
+    },
+    /// Show a cluster's events
+    Events(Events),
+    /// List a cluster's nodes
+    Nodes(Named),
+    /// List a cluster's cloud resources, and the stage of each node
+    Resources(Named),
+    /// Bring a cluster's records in line with the cloud after a restore of the members, without touching a node
+    Resync {
+        #[command(flatten)]
+        target: Named,
+        /// Change nothing; list the differences
+        #[arg(long)]
+        plan: bool,
+    },
+    #[command(flatten)]
+    Access(Access),
+    /// List, show, cancel, pause, resume or retry a cluster's operations
+    #[command(subcommand)]
+    Operation(Operation),
+    /// List, take, restore or delete snapshots of a cluster's etcd
+    #[command(subcommand)]
+    Snapshot(Snapshot),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Named {
+    /// The cluster's name or UUID
+    pub(super) cluster: String,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Rollout {
+    /// The most nodes that are replaced or removed at a time
+    #[arg(long, value_name = "NODES")]
+    pub(super) max_batch_size: Option<u32>,
+    #[command(flatten)]
+    pub(super) change: Change,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct NewSize {
+    /// The new number of nodes
+    count: u32,
+    /// Remove this node, by its name or its server's ID
+    #[arg(long, value_name = "NODE")]
+    remove: Vec<String>,
+    #[command(flatten)]
+    rollout: Rollout,
+}
+
+impl NewSize {
+    pub(super) fn run(&self, client: &Client, cluster: &str, nodegroup: Option<&str>) -> Result<(), Error> {
+        let nodes = Some(&self.remove).filter(|nodes| !nodes.is_empty());
+        let body = json!({"node_count": self.count, "nodegroup": nodegroup, "nodes_to_remove": nodes});
+        self.rollout.act(client, cluster, "resize", body)
+    }
+}
+
+impl Rollout {
+    fn act(&self, client: &Client, cluster: &str, action: &str, mut body: Value) -> Result<(), Error> {
+        let cluster = client.cluster(cluster)?;
+        body["max_batch_size"] = self.max_batch_size.into();
+        self.change.submit(client, &cluster, Request::new(Method::POST, &[CLUSTERS, &cluster.uuid, "actions", action])?.json(body))
+    }
+
+    /// Patches the cluster, or the object at the path `below` it.
+    pub(super) fn patch(&self, client: &Client, cluster: &str, below: &[&str], patch: &Patch) -> Result<(), Error> {
+        let (body, cluster) = (patch.body()?, client.cluster(cluster)?);
+        let request = Request::new(Method::PATCH, &[&[CLUSTERS, &cluster.uuid], below].concat())?;
+        self.change.submit(client, &cluster, request.query("max_batch_size", self.max_batch_size).json(body))
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Create {
+    /// The new cluster's name
+    name: String,
+    /// The template's name or UUID
+    #[arg(long, short)]
+    template: String,
+    /// The number of workers [default: 1]
+    #[arg(long, value_name = "COUNT")]
+    nodes: Option<u32>,
+    /// The number of masters [default: 1]
+    #[arg(long, value_name = "COUNT")]
+    masters: Option<u32>,
+    /// The workers' flavor [default: the template's]
+    #[arg(long)]
+    flavor: Option<String>,
+    /// The masters' flavor [default: the template's]
+    #[arg(long, value_name = "FLAVOR")]
+    master_flavor: Option<String>,
+    /// The SSH key pair [default: the template's]
+    #[arg(long)]
+    keypair: Option<String>,
+    /// Set a label, in addition to the template's
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
+    label: Vec<Pair>,
+    /// Set any other field of the API, as in fixed_network=private
+    #[arg(long, value_name = "FIELD=VALUE", value_parser = parse_pair)]
+    field: Vec<Pair>,
+    #[command(flatten)]
+    change: Change,
+}
+
+impl Create {
+    fn run(&self, client: &Client) -> Result<(), Error> {
+        let body = json!({
+            "name": self.name, "cluster_template_id": self.template, "node_count": self.nodes, "master_count": self.masters,
+            "flavor_id": self.flavor, "master_flavor_id": self.master_flavor, "keypair": self.keypair,
+        });
+        let body = fields::with_merged_labels(fields::extend(body, &self.field)?, &self.label)?;
+        self.change.create(client, &self.name, Request::new(Method::POST, &[CLUSTERS])?.json(body))
+    }
+}
+
+impl Cluster {
+    pub(super) fn run(&self, client: &Client) -> Result<(), Error> {
+        match self {
+            Self::List { name, status } => {
+                let request = Request::get(&[CLUSTERS])?.query("name", name.as_ref()).query("status", status.as_ref());
+                client.list(&request, CLUSTERS, &["name", "status", "health_status", "master_count", "node_count", "uuid"])
+            }
+            Self::Show(Named { cluster }) => client.show(&Request::get(&[CLUSTERS, cluster])?),
+            Self::Create(create) => create.run(client),
+            Self::Update { target, patch, rollout } => rollout.patch(client, &target.cluster, &[], patch),
+            Self::Resize { target, resize, nodegroup } => resize.run(client, &target.cluster, nodegroup.as_deref()),
+            Self::Upgrade { target, template, nodegroup, rollout } => {
+                rollout.act(client, &target.cluster, "upgrade", json!({"cluster_template": template, "nodegroup": nodegroup}))
+            }
+            Self::Delete { target, wait } => {
+                let cluster = client.cluster(&target.cluster)?;
+                wait.submit(client, &cluster, &Request::new(Method::DELETE, &[CLUSTERS, &cluster.uuid])?)
+            }
+            Self::Wait { target, timeout } => {
+                let cluster = client.cluster_or_deleted(&target.cluster)?;
+                Progress::new(&client.api, &cluster, timeout.unwrap_or(DEFAULT_TIMEOUT)).of_cluster()?;
+                client.output.print(&json!({"cluster": cluster.uuid}), &format!("cluster {}: no change is in progress\n", cluster.name))
+            }
+            Self::Events(events) => events.run(client),
+            Self::Nodes(Named { cluster }) => {
+                let columns = ["name", "nodegroup", "role", "ready", "address", "external_id"];
+                client.list(&Request::get(&[CLUSTERS, cluster, "nodes"])?, "nodes", &columns)
+            }
+            Self::Resources(Named { cluster }) => {
+                let ledger = client.api.send(&Request::get(&[CLUSTERS, cluster, "resources"])?)?.body;
+                client.output.print(&ledger, &render::ledger(&ledger))
+            }
+            Self::Resync { target, plan } => {
+                let request = Request::new(Method::POST, &[CLUSTERS, &target.cluster, "actions", "resync"])?;
+                let response = client.api.send(&if *plan { request.dry_run() } else { request })?.body;
+                client.output.print(&response, &render::differences(&response))
+            }
+            Self::Access(access) => access.run(client),
+            Self::Operation(operation) => operation.run(client),
+            Self::Snapshot(snapshot) => snapshot.run(client),
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Writes kubeconfig files.
+
+use std::{
+    collections::BTreeSet,
+    io::Write as _,
+    os::unix::fs::DirBuilderExt as _,
+    path::{Path, PathBuf},
+};
+
+use input::yaml;
+use serde_json::{Value, json};
+use tempfile::NamedTempFile;
+
+use crate::Error;
+
+/// Returns a file with `text` beside `path`, which only this user can read.
+fn stage(path: &Path, text: &str) -> std::io::Result<NamedTempFile> {
+    let mut file = NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+    file.write_all(text.as_bytes())?;
+    file.as_file().sync_all().map(|()| file)
+}
+
+/// Never replaces a file, which may be the kubeconfig of the user's other clusters.
+pub(super) fn write_new(path: &Path, text: &str) -> std::io::Result<()> {
+    stage(path, text)?.persist_noclobber(path).map(drop).map_err(|error| error.error)
+}
+
+/// Returns the file that kubectl reads first.
+pub(super) fn default_path() -> Result<PathBuf, Error> {
+    let listed = std::env::var_os("KUBECONFIG").and_then(|list| std::env::split_paths(&list).find(|path| !path.as_os_str().is_empty()));
+    let path = listed.or_else(|| Some(std::env::home_dir()?.join(".kube/config")));
+    path.ok_or_else(|| Error::Usage("neither KUBECONFIG nor HOME is set; give --file".to_owned()))
+}
+
+/// Adds a cluster's kubeconfig to a file under the name `context`, and makes that current. All other entries stay.
+pub(super) fn merge(path: &Path, new: &Value, context: &str) -> Result<(), Error> {
+    let invalid = |reason: &dyn std::fmt::Display| Error::Usage(format!("{} was not changed: {reason}", path.display()));
+    let failed = || Error::system(path.display().to_string());
+    // A link stays one.
+    let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let directory = target.parent().unwrap_or(&target);
+    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed())?;
+    let _lock = Lock::take(path).map_err(|error| invalid(&format_args!("cannot create its .lock file: {error}")))?;
+    let text = target.exists().then(|| input::read(&target)).transpose().map_err(|error| invalid(&error))?;
+    let existing = parse(&text.unwrap_or_default()).map_err(|error| invalid(&error))?;
+    let mut merged = existing.unwrap_or_else(|| json!({"apiVersion": "v1", "kind": "Config"}));
+    if merged["kind"] != "Config" && !(merged["kind"].is_null() && merged["clusters"].is_array()) {
+        return Err(invalid(&"it is not a kubeconfig"));
+    }
+    let entries = [
+        ("clusters", json!({"name": context, "cluster": new["clusters"][0]["cluster"]})),
+        ("users", json!({"name": context, "user": new["users"][0]["user"]})),
+        ("contexts", json!({"name": context, "context": {"cluster": context, "user": context}})),
+    ];
+    for (key, entry) in entries {
+        let mut list = match merged[key].take() {
+            Value::Null => Vec::new(),
+            Value::Array(list) => list,
+            _ => return Err(invalid(&format_args!("{key} is not a list"))),
+        };
+        list.retain(|other| other["name"] != context);
+        merged[key] = list.into_iter().chain([entry]).collect();
+    }
+    merged["current-context"] = context.into();
+    stage(&target, &format!("{merged:#}\n")).and_then(|file| file.persist(&target).map(drop).map_err(|error| error.error)).map_err(failed())
+}
+
+/// Returns `None` for a file without a document.
+fn parse(text: &str) -> Result<Option<Value>, yaml::Error> {
+    let Some(document) = yaml::document(text)? else { return Ok(None) };
+    // The last duplicate key wins, so rewriting two concatenated kubeconfigs would lose the first.
+    let mut seen = BTreeSet::new();
+    for (key, _) in document.pairs().unwrap_or_default() {
+        if let Some(name) = key.text().filter(|name| !seen.insert(*name)) {
+            return Err(yaml::Error {
+                line: key.line,
+                cause: format!("the key {name:?} is repeated; keep each kubeconfig in its own file"),
+            });
+        }
+    }
+    document.to_json().map(Some)
+}
+
+/// The lock file that kubectl also creates while it changes a kubeconfig.
+struct Lock(PathBuf);
+
+impl Lock {
+    fn take(path: &Path) -> std::io::Result<Self> {
+        let mut name = path.as_os_str().to_owned();
+        name.push(".lock");
+        std::fs::File::create_new(&name).map(|_| Self(name.into()))
+    }
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        if let Err(error) = std::fs::remove_file(&self.0) {
+            eprintln!("jeroboam: warning: failed to remove {}: {error}", self.0.display());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, os::unix::fs::MetadataExt as _};
+
+    use super::*;
+
+    #[test]
+    fn a_kubeconfig_is_private_and_replaces_no_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("config");
+        write_new(&path, "first").unwrap();
+        assert_eq!(write_new(&path, "second").unwrap_err().kind(), std::io::ErrorKind::AlreadyExists);
+        assert_eq!((fs::read_to_string(&path).unwrap().as_str(), fs::metadata(&path).unwrap().mode() & 0o777), ("first", 0o600));
+        assert_eq!(directory.path().read_dir().unwrap().count(), 1);
+    }
+
+    #[test]
+    fn merging_keeps_other_entries_and_leaves_a_foreign_file_alone() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("new/config");
+        let new =
+            |server: &str| json!({"clusters": [{"name": "web", "cluster": {"server": server}}], "users": [{"name": "admin", "user": {}}]});
+        merge(&path, &new("first"), "ours").unwrap();
+        let existing =
+            "\u{feff}kind: Config\r\nclusters:\r\n- {name: web, cluster: {server: theirs}}\r\nusers: null\r\nextensions: [x]\r\n";
+        fs::write(&path, existing).unwrap();
+        ["first", "second"].into_iter().for_each(|server| merge(&path, &new(server), "ours").unwrap());
+        let merged: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        assert_eq!(
+            merged["clusters"],
+            json!([{"name": "web", "cluster": {"server": "theirs"}}, {"name": "ours", "cluster": {"server": "second"}}])
+        );
+        assert_eq!(
+            [&merged["extensions"][0], &merged["current-context"], &merged["contexts"][0]["context"]["user"]],
+            ["x", "ours", "ours"]
+        );
+        let refused = [
+            ("kind: Pod", "it is not a kubeconfig"),
+            ("name: x", "it is not a kubeconfig"),
+            ("[1]", "it is not a kubeconfig"),
+            ("text", "it is not a kubeconfig"),
+            ("kind: Config\nclusters: 1", "clusters is not a list"),
+            ("kind: [", "line 1: "),
+            ("kind: Config\n---\nkind: Config", "line 3: a second YAML document"),
+            ("clusters: [a]\nkind: Config\nclusters: [b]\nkind: Config", "line 3: the key \"clusters\" is repeated"),
+        ];
+        for (foreign, reason) in refused {
+            fs::write(&path, foreign).unwrap();
+            let error = merge(&path, &new("first"), "ours").unwrap_err().to_string();
+            assert!(error.contains(&format!("was not changed: {reason}")), "{error}");
+            assert_eq!(fs::read_to_string(&path).unwrap(), foreign);
+        }
+        assert_eq!(path.parent().unwrap().read_dir().unwrap().count(), 1);
+    }
+}

@@ -1,0 +1,179 @@
+//! The commands for tenants. They use only the public REST API, with the caller's own rights.
+
+mod access;
+mod change;
+mod cluster;
+mod connection;
+mod container;
+mod events;
+mod fields;
+mod kubeconfig;
+mod logs;
+mod names;
+mod nodegroup;
+mod operation;
+mod progress;
+mod raw;
+mod render;
+mod serving;
+mod session;
+mod snapshot;
+mod template;
+mod workload;
+
+use clap::{Args, Subcommand};
+use http::{Method, StatusCode};
+use serde_json::Value;
+
+use self::connection::Connection;
+pub use self::connection::{connect, parse_url};
+use crate::{
+    Error, Selection,
+    api::{Api, Request, invalid_response, printable},
+    output::Output,
+};
+pub(super) use names::complete;
+
+#[expect(missing_docs, reason = "clap would show a doc comment as the help of a command")]
+#[expect(private_interfaces, reason = "only clap constructs the variants")]
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// List, show, create, update or delete cluster templates
+    Template(Group<template::Template>),
+    /// Create, change, watch, access or delete clusters
+    Cluster(Group<cluster::Cluster>),
+    /// List, show, create, resize, update or delete a cluster's node groups
+    Nodegroup(Group<nodegroup::NodeGroup>),
+    /// Run and manage containers in a cluster of Docker, Swarm or Mesos
+    Container(Group<container::Container>),
+    /// Manage pods in a cluster of Kubernetes or Mesos
+    Pod(Group<workload::Pod>),
+    /// Manage Kubernetes services
+    Service(Group<workload::Workload>),
+    /// Manage replication controllers
+    Rc(Group<workload::Workload>),
+    /// Send any request to the REST API, with the login and the retries of the other commands
+    Api(raw::Raw),
+}
+
+// Subcommands that all call the API. A doc comment here could become the help text of a command.
+#[derive(Debug, Args)]
+pub(super) struct Group<C: Subcommand> {
+    #[command(subcommand)]
+    command: C,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+impl Command {
+    /// Returns the exit status.
+    pub fn run(&self, selection: &dyn Selection) -> Result<u8, Error> {
+        match self {
+            Self::Template(Group { command, connection }) => command.run(&connection.open(selection)?),
+            Self::Cluster(Group { command, connection }) => command.run(&connection.open(selection)?),
+            Self::Nodegroup(Group { command, connection }) => command.run(&connection.open(selection)?),
+            Self::Container(Group { command, connection }) => return command.run(&connection.open(selection)?),
+            Self::Pod(Group { command, connection }) => return command.run(&connection.open(selection)?),
+            Self::Service(Group { command, connection }) => command.run(&connection.open(selection)?, &workload::SERVICES),
+            Self::Rc(Group { command, connection }) => command.run(&connection.open(selection)?, &workload::CONTROLLERS),
+            Self::Api(raw) => raw.run(selection),
+        }
+        .map(|()| 0)
+    }
+}
+
+/// The API, and the format in which its responses are printed.
+#[derive(Debug)]
+struct Client {
+    api: Api,
+    output: Output,
+}
+
+/// An object whose name has been looked up. Later requests use its UUID, because the name may pass to another object meanwhile.
+#[derive(Debug)]
+struct Resolved {
+    uuid: String,
+    /// Safe to print.
+    name: String,
+    /// The log index of the lookup.
+    index: u64,
+}
+
+impl Resolved {
+    fn new(object: &Value, index: u64) -> Result<Self, Error> {
+        let uuid = printable(object["uuid"].as_str().ok_or_else(|| invalid_response("uuid is missing"))?);
+        let name = object["name"].as_str().filter(|name| !name.is_empty()).map_or_else(|| uuid.clone(), printable);
+        Ok(Self { uuid, name, index })
+    }
+}
+
+impl Client {
+    fn resolve(&self, request: &Request) -> Result<Resolved, Error> {
+        let response = self.api.send(request)?;
+        Resolved::new(&response.body, response.index)
+    }
+
+    fn cluster(&self, name: &str) -> Result<Resolved, Error> {
+        self.resolve(&Request::get(&["clusters", name])?)
+    }
+
+    /// A deleted cluster is known only by its UUID, and only from its events.
+    fn cluster_or_deleted(&self, name: &str) -> Result<Resolved, Error> {
+        let allowed: &[_] = if uuid::Uuid::try_parse(name).is_ok() { &[StatusCode::NOT_FOUND] } else { &[] };
+        match self.api.send_unless(&Request::get(&["clusters", name])?, allowed)? {
+            Some(response) => Resolved::new(&response.body, response.index),
+            None => Resolved::new(&serde_json::json!({"uuid": name}), 0),
+        }
+    }
+
+    /// Prints the list under `key`, as a table of these fields.
+    fn list(&self, request: &Request, key: &str, columns: &[&str]) -> Result<(), Error> {
+        let rows = self.api.list(request, key)?;
+        self.output.print(&rows, &render::list(&rows, columns))
+    }
+
+    /// Prints all fields of the response.
+    fn show(&self, request: &Request) -> Result<(), Error> {
+        let object = self.api.send(request)?.body;
+        self.output.print(&object, &render::object(&object))
+    }
+
+    /// Prints one field of the response unchanged, such as a program's output.
+    fn print_field(&self, request: &Request, field: &str) -> Result<(), Error> {
+        let object = self.api.send(request)?.body;
+        self.output.print(&object, object[field].as_str().ok_or_else(|| invalid_response(&format!("{field} is missing")))?)
+    }
+
+    /// Prints a command's output, and returns its exit status.
+    fn execute(&self, request: &Request) -> Result<u8, Error> {
+        let result = self.api.send(request)?.body;
+        self.output.print(&result, result["output"].as_str().ok_or_else(|| invalid_response("output is missing"))?)?;
+        exit_status(&result)
+    }
+
+    /// Sends a request whose response is the object, and says that it is now `state`.
+    fn write(&self, request: &Request, noun: &str, state: &str) -> Result<(), Error> {
+        let object = self.api.send(request)?.body;
+        self.output.print(&object, &format!("{noun} {} is {state}\n", Resolved::new(&object, 0)?.name))
+    }
+
+    /// Deletes the object that `lookup` finds in a collection.
+    fn delete(&self, noun: &str, collection: &str, lookup: &Request) -> Result<(), Error> {
+        let object = self.resolve(lookup)?;
+        self.api.send(&Request::new(Method::DELETE, &[collection, &object.uuid])?.waits_for_engine())?;
+        // The response is the same if the member has stopped waiting for the engine.
+        let is_gone = self.api.send_unless(&Request::get(&[collection, &object.uuid])?, &[StatusCode::NOT_FOUND])?.is_none();
+        self.confirm(noun, &object, if is_gone { "deleted" } else { "being deleted" })
+    }
+
+    fn confirm(&self, noun: &str, object: &Resolved, state: &str) -> Result<(), Error> {
+        self.output.print(&serde_json::json!({"uuid": object.uuid}), &format!("{noun} {} is {state}\n", object.name))
+    }
+}
+
+/// Returns the exit status in the result of a command.
+fn exit_status(result: &Value) -> Result<u8, Error> {
+    let code =
+        result["exit_code"].as_i64().ok_or_else(|| Error::Refused("the command has run, but its exit status is unknown".to_owned()))?;
+    Ok(u8::try_from(code).unwrap_or(u8::MAX))
+}

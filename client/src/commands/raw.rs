@@ -1,0 +1,45 @@
+//! `jeroboam api`
+
+use clap::Args;
+use http::Method;
+use serde_json::Value;
+
+use super::connection::Connection;
+use crate::{Error, Selection, api::Request};
+
+#[derive(Debug, Args)]
+pub(crate) struct Raw {
+    /// The HTTP method
+    #[arg(value_parser = parse_method)]
+    method: Method,
+    /// The path below /v1, with its query, as in 'clusters?limit=1'
+    #[arg(value_parser = parse_path)]
+    path: String,
+    /// The body, in JSON
+    #[arg(value_parser = |text: &str| serde_json::from_str::<Value>(text))]
+    body: Option<Value>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+fn parse_method(text: &str) -> Result<Method, String> {
+    let methods = [Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE];
+    methods
+        .into_iter()
+        .find(|method| method.as_str().eq_ignore_ascii_case(text))
+        .ok_or("must be GET, POST, PUT, PATCH or DELETE".to_owned())
+}
+
+fn parse_path(text: &str) -> Result<String, String> {
+    let path = format!("/{}", text.trim_start_matches('/').trim_start_matches("v1/"));
+    let is_whole = path.parse::<http::uri::PathAndQuery>().is_ok_and(|parsed| parsed == *path);
+    if is_whole { Ok(path) } else { Err("must be percent-encoded".to_owned()) }
+}
+
+impl Raw {
+    pub(super) fn run(&self, selection: &dyn Selection) -> Result<(), Error> {
+        let (client, request) = (self.connection.open(selection)?, Request::raw(self.method.clone(), self.path.clone()).waits_for_engine());
+        let body = client.api.send(&self.body.clone().into_iter().fold(request, Request::body))?.body;
+        client.output.print(&body, &if body.is_null() { String::new() } else { format!("{body:#}\n") })
+    }
+}

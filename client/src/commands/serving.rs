@@ -1,0 +1,107 @@
+//! The flags with which a new container hosts a service.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use clap::Args;
+use serde_json::{Value, json};
+
+use crate::{Error, parse_duration};
+
+#[derive(Debug, Args)]
+pub(super) struct Serving {
+    /// Publish a port. Without HOST, a free port from 30000 to 32767 is assigned
+    #[arg(long, short, value_name = "[HOST:]PORT[/udp]", value_parser = parse_port)]
+    publish: Vec<Value>,
+    /// When to start the container again after it has exited [default: no]
+    #[arg(long, value_name = "POLICY", value_parser = ["no", "on-failure", "always", "unless-stopped"])]
+    restart: Option<String>,
+    /// The number of copies to run [default: 1]
+    #[arg(long, value_name = "COUNT")]
+    replicas: Option<u32>,
+    /// A command line that exits with 0 while the container is healthy. It runs without a shell
+    #[arg(long, value_name = "COMMAND")]
+    health_cmd: Option<String>,
+    /// The time between two health checks [default: 10s]
+    #[arg(long, value_name = "DURATION", requires = "health_cmd", value_parser = parse_seconds)]
+    health_interval: Option<u64>,
+    /// The time limit of one health check [default: 10s]
+    #[arg(long, value_name = "DURATION", requires = "health_cmd", value_parser = parse_seconds)]
+    health_timeout: Option<u64>,
+    /// The number of consecutive failures that make the container unhealthy [default: 3]
+    #[arg(long, value_name = "COUNT", requires = "health_cmd")]
+    health_retries: Option<u32>,
+    /// The time after a start in which failures do not count
+    #[arg(long, value_name = "DURATION", requires = "health_cmd", value_parser = parse_seconds)]
+    health_start_period: Option<u64>,
+    /// Pull the image as this user of its registry
+    #[arg(long, value_name = "NAME", requires = "registry_password_file")]
+    registry_user: Option<String>,
+    /// The file with that user's password; - is standard input
+    #[arg(long, value_name = "FILE", requires = "registry_user")]
+    registry_password_file: Option<PathBuf>,
+}
+
+fn parse_port(text: &str) -> Result<Value, String> {
+    let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
+    let (host, container) = ports.split_once(':').map_or((None, ports), |(host, container)| (Some(host), container));
+    let number = |text: &str| text.parse::<u16>().map_err(|_| "must be a port such as 80, 30080:80 or 53/udp");
+    Ok(json!({"container_port": number(container)?, "host_port": host.map(number).transpose()?, "protocol": protocol}))
+}
+
+fn parse_seconds(text: &str) -> Result<u64, String> {
+    Some(parse_duration(text)?)
+        .filter(|time| time.subsec_nanos() == 0)
+        .as_ref()
+        .map(Duration::as_secs)
+        .ok_or_else(|| "must be whole seconds".to_owned())
+}
+
+fn password(file: &Path) -> Result<String, Error> {
+    let file = if file.as_os_str() == "-" { Path::new("/dev/stdin") } else { file };
+    Ok(input::read_password(file).map_err(|error| Error::Usage(error.to_string()))?.as_str().to_owned())
+}
+
+impl Serving {
+    /// Adds the flags to the body of a create request.
+    pub(super) fn add_to(&self, body: &mut Value) -> Result<(), Error> {
+        let health_check = json!({
+            "command": self.health_cmd, "interval": self.health_interval, "timeout": self.health_timeout, "retries": self.health_retries,
+            "start_period": self.health_start_period,
+        });
+        let password = self.registry_password_file.as_deref().map(password).transpose()?;
+        body["ports"] = json!(Some(&self.publish).filter(|ports| !ports.is_empty()));
+        body["restart_policy"] = json!(self.restart);
+        body["replicas"] = json!(self.replicas);
+        body["health_check"] = json!(self.health_cmd.as_ref().map(|_| health_check));
+        body["registry"] = json!(password.map(|password| json!({"username": self.registry_user, "password": password})));
+        Ok(())
+    }
+}
+
+/// Returns `ADDRESS->PORT/PROTOCOL` for each published address of a container.
+pub(super) fn addresses(container: &Value) -> Vec<String> {
+    let ports = container["ports"].as_array().into_iter().flatten();
+    let of_port = |port: &Value| {
+        let [number, protocol] = ["container_port", "protocol"].map(|field| super::render::inline(&port[field]));
+        let addresses = port["addresses"].as_array().into_iter().flatten();
+        Vec::from_iter(addresses.map(|address| format!("{}->{number}/{protocol}", super::render::inline(address))))
+    };
+    ports.flat_map(of_port).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_part_of_a_port_or_a_duration_is_dropped() {
+        assert_eq!(parse_port("30080:80/udp").unwrap(), json!({"container_port": 80, "host_port": 30080, "protocol": "udp"}));
+        for text in ["", ":80", "80:", "127.0.0.1:8080:80", "80-90", "65536", "80 "] {
+            assert!(parse_port(text).is_err(), "{text}");
+        }
+        assert_eq!((parse_seconds("1m"), parse_seconds("1500ms").is_err()), (Ok(60), true));
+    }
+}

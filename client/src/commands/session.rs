@@ -1,0 +1,175 @@
+//! `jeroboam container exec` with input or a terminal.
+
+use std::io::{IsTerminal as _, Read as _, Write as _, stderr, stdin, stdout};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use clap::Args;
+use http::Method;
+use rustix::termios::{self, OptionalActions, Termios};
+use serde_json::{Value, json};
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    sync::mpsc,
+};
+
+use super::{Client, logs::failure, render::inline};
+use crate::{
+    Error,
+    api::{Api, Events, Request, invalid_response},
+};
+
+const CHUNK_BYTES: usize = 32 << 10;
+/// The most chunks in one request.
+const BATCH: usize = 4;
+
+#[derive(Debug, Args)]
+pub(crate) struct Interaction {
+    /// Pass standard input to the command, and print its output as it comes
+    #[arg(long, short)]
+    interactive: bool,
+    /// Give the command a terminal. With --interactive, it gets every key, also Ctrl-C
+    #[arg(long, short)]
+    tty: bool,
+    /// The number of the replica [default: 1]
+    #[arg(long, value_name = "NUMBER")]
+    replica: Option<u32>,
+}
+
+/// Restores the terminal's settings when it is dropped.
+struct RawMode(Termios);
+
+impl RawMode {
+    fn enter() -> std::io::Result<Self> {
+        let original = termios::tcgetattr(stdin())?;
+        let mut raw = original.clone();
+        raw.make_raw();
+        termios::tcsetattr(stdin(), OptionalActions::Now, &raw)?;
+        Ok(Self(original))
+    }
+}
+
+impl Drop for RawMode {
+    fn drop(&mut self) {
+        // It fails only if the terminal is gone.
+        let _gone = termios::tcsetattr(stdin(), OptionalActions::Now, &self.0);
+    }
+}
+
+/// Returns the size of this process's terminal. Without one, the API's default applies.
+fn size() -> Value {
+    let size =
+        termios::tcgetwinsize(stdout()).or_else(|_| termios::tcgetwinsize(stdin())).ok().filter(|size| size.ws_row > 0 && size.ws_col > 0);
+    size.map_or_else(|| json!({}), |size| json!({"rows": size.ws_row.min(1000), "columns": size.ws_col.min(1000)}))
+}
+
+/// Reads standard input on a thread, which ends with the process.
+fn read_input() -> mpsc::Receiver<std::io::Result<Vec<u8>>> {
+    let (sender, receiver) = mpsc::channel(BATCH);
+    std::thread::spawn(move || {
+        let mut buffer = vec![0; CHUNK_BYTES];
+        loop {
+            let chunk = stdin().read(&mut buffer).map(|count| buffer[..count].to_vec());
+            if chunk.as_ref().is_ok_and(Vec::is_empty) || sender.blocking_send(chunk).is_err() {
+                return;
+            }
+        }
+    });
+    receiver
+}
+
+/// The address of an open session.
+struct Session<'a> {
+    api: &'a Api,
+    container: &'a str,
+    id: String,
+}
+
+impl Session<'_> {
+    /// Repeats the request for as long as the session lasts, because a command may read its input late.
+    async fn send(&self, body: Value) -> Result<(), Error> {
+        let request = Request::new(Method::POST, &["containers", self.container, "sessions", &self.id])?.json(body);
+        loop {
+            match self.api.send_async(&request).await {
+                Err(Error::Unreachable(_)) => {}
+                // The command has ended, or closed its input. Its output tells the rest.
+                Err(Error::Refused(message)) if message.ends_with("(HTTP 409)") => return std::future::pending().await,
+                result => return result.map(drop),
+            }
+        }
+    }
+
+    async fn send_input(&self, interaction: &Interaction) -> Result<(), Error> {
+        let (mut input, mut offset, mut chunks) = (interaction.interactive.then(read_input), 0, Vec::new());
+        while let Some(input) = &mut input
+            && input.recv_many(&mut chunks, BATCH).await > 0
+        {
+            let data = chunks.drain(..).collect::<Result<Vec<_>, _>>().map_err(Error::system("standard input"))?.concat();
+            self.send(json!({"offset": offset, "data": STANDARD.encode(&data)})).await?;
+            offset += data.len();
+        }
+        // Docker ends a terminal's output together with its input.
+        if interaction.tty { Ok(()) } else { self.send(json!({"offset": offset, "close": true})).await }
+    }
+
+    async fn send_sizes(&self, has_terminal: bool) -> Result<(), Error> {
+        let mut changes = signal(SignalKind::window_change()).map_err(Error::system("signals"))?;
+        while has_terminal && changes.recv().await.is_some() {
+            self.send(json!({"terminal": size()})).await?;
+        }
+        Ok(())
+    }
+}
+
+fn interrupted() -> Error {
+    Error::Unreachable("the connection was lost; the command may still be running".to_owned())
+}
+
+/// Prints the output, and returns the command's exit status.
+async fn print_output(mut events: Events) -> Result<u8, Error> {
+    loop {
+        let event = events.next().await.ok_or_else(interrupted)?;
+        let data =
+            STANDARD.decode(event.data["data"].as_str().unwrap_or_default()).map_err(|error| invalid_response(&error.to_string()))?;
+        match event.name.as_str() {
+            "stdout" => stdout().write_all(&data).and_then(|()| stdout().flush()).map_err(Error::system("standard output"))?,
+            "stderr" => stderr().write_all(&data).map_err(Error::system("standard error"))?,
+            "error" => return Err(failure(&event)),
+            "end" => return super::exit_status(&event.data),
+            _ => {}
+        }
+    }
+}
+
+impl Interaction {
+    pub(super) fn is_requested(&self) -> bool {
+        self.interactive || self.tty || self.replica.is_some()
+    }
+
+    /// Returns the command's exit status.
+    pub(super) fn run(&self, client: &Client, container: &str, command: Option<String>) -> Result<u8, Error> {
+        let is_raw = self.interactive && self.tty;
+        if client.output.json {
+            return Err(Error::Usage("--json cannot be combined with --interactive, --tty or --replica".to_owned()));
+        }
+        if is_raw && !stdin().is_terminal() {
+            return Err(Error::Usage("standard input is not a terminal; omit --tty".to_owned()));
+        }
+        let mut terminal = size();
+        terminal["type"] = std::env::var("TERM").ok().filter(|name| !name.is_empty()).into();
+        let body = json!({"command": command, "replica": self.replica, "terminal": self.tty.then_some(terminal)});
+        let request = Request::new(Method::POST, &["containers", container, "sessions"])?.json(body).waits_for_engine();
+        client.api.block_on(async {
+            let mut events = Events::new(client.api.open(&request).await?);
+            let session =
+                Session { api: &client.api, container, id: inline(&events.next().await.ok_or_else(interrupted)?.data["session"]) };
+            let mut terminated = signal(SignalKind::terminate()).map_err(Error::system("signals"))?;
+            let _raw = is_raw.then(RawMode::enter).transpose().map_err(Error::system("the terminal"))?;
+            tokio::select! {
+                status = print_output(events) => status,
+                Err(error) = async { tokio::try_join!(session.send_input(self), session.send_sizes(self.tty)) } => Err(error),
+                // The default action would leave the terminal in raw mode.
+                _ = terminated.recv() => Ok(128 + 15),
+            }
+        })
+    }
+}

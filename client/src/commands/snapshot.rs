@@ -1,0 +1,87 @@
+//! `jeroboam cluster snapshot`
+
+use std::time::Instant;
+
+use clap::Subcommand;
+use http::Method;
+use serde_json::json;
+
+use super::{
+    Client, Resolved,
+    change::{Change, Wait},
+    events::POLL,
+    render::inline,
+};
+use crate::{Error, api::Request};
+
+const SNAPSHOTS: &str = "snapshots";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Snapshot {
+    /// List a cluster's snapshots, the newest first
+    List {
+        /// The cluster's name or UUID
+        cluster: String,
+    },
+    /// Take a snapshot
+    Create {
+        /// The cluster's name or UUID
+        cluster: String,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// Replace the masters, and lose all changes in Kubernetes since the snapshot
+    Restore {
+        /// The cluster's name or UUID
+        cluster: String,
+        /// The snapshot's UUID
+        snapshot: String,
+        #[command(flatten)]
+        change: Change,
+    },
+    /// Delete a snapshot
+    Delete {
+        /// The cluster's name or UUID
+        cluster: String,
+        /// The snapshot's UUID
+        snapshot: String,
+    },
+}
+
+fn create(client: &Client, cluster: &Resolved, wait: &Wait) -> Result<(), Error> {
+    let (began, snapshot) = (Instant::now(), client.resolve(&Request::new(Method::POST, &["clusters", &cluster.uuid, SNAPSHOTS])?)?);
+    if !wait.wait {
+        return client.confirm("snapshot", &snapshot, "requested");
+    }
+    while began.elapsed() < wait.timeout() {
+        client.api.sleep(2 * POLL);
+        let shown = client.api.send(&Request::get(&["clusters", &cluster.uuid, SNAPSHOTS, &snapshot.uuid])?)?.body;
+        match inline(&shown["status"]).as_str() {
+            "CREATING" => {}
+            "READY" => return client.confirm("snapshot", &snapshot, "ready"),
+            status => return Err(Error::Refused(format!("snapshot {} is {status}: {}", snapshot.uuid, inline(&shown["status_reason"])))),
+        }
+    }
+    Err(Error::Refused(format!("the wait timed out after {} s; snapshot {} continues", wait.timeout().as_secs(), snapshot.uuid)))
+}
+
+impl Snapshot {
+    pub(super) fn run(&self, client: &Client) -> Result<(), Error> {
+        match self {
+            Self::List { cluster } => {
+                let columns = ["uuid", "status", "trigger", "created_at", "coe_version", "size", "status_reason"];
+                client.list(&Request::get(&["clusters", cluster, SNAPSHOTS])?, SNAPSHOTS, &columns)
+            }
+            Self::Create { cluster, wait } => create(client, &client.cluster(cluster)?, wait),
+            Self::Restore { cluster, snapshot, change } => {
+                let cluster = client.cluster(cluster)?;
+                let request = Request::new(Method::POST, &["clusters", &cluster.uuid, "actions", "restore"])?;
+                change.submit(client, &cluster, request.json(json!({"snapshot": snapshot})))
+            }
+            Self::Delete { cluster, snapshot } => {
+                client.api.send(&Request::new(Method::DELETE, &["clusters", cluster, SNAPSHOTS, snapshot])?)?;
+                client.confirm("snapshot", &Resolved::new(&json!({"uuid": snapshot}), 0)?, "being deleted")
+            }
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! `jeroboam credential`: the exec plugin of kubectl.
+
+use std::{
+    fs::{self, DirBuilder, OpenOptions},
+    io::{self, Write as _},
+    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    path::{Path, PathBuf},
+};
+
+use clap::Args;
+use http::Method;
+use jiff::{SignedDuration, Timestamp};
+use openstack_client::{Limits, Profile};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+use uuid::Uuid;
+
+use crate::{
+    Error, Selection,
+    api::{self, convert},
+    environment,
+    output::Output,
+};
+
+/// A cached credential with less time left is replaced.
+const MARGIN: SignedDuration = SignedDuration::from_secs(5);
+
+/// Print a short-lived credential for kubectl.
+///
+/// kubectl runs this command from the kubeconfig of a role. It logs in with clouds.yaml or the OS_* variables, and keeps the
+/// credential in ~/.kube/cache/jeroboam until it expires.
+#[derive(Debug, Args)]
+pub struct Credential {
+    /// The cluster's UUID.
+    cluster: Uuid,
+    /// The rights in the cluster.
+    #[arg(long, default_value = "viewer", value_parser = ["viewer", "admin"])]
+    role: String,
+    /// The lifetime in seconds. Default: the longest that the cloud allows.
+    #[arg(long, value_name = "SECONDS")]
+    lifetime: Option<u32>,
+    /// Replace the cached credential, as after a rotation of the cluster's CA.
+    #[arg(long)]
+    refresh: bool,
+    #[command(flatten)]
+    output: Output,
+}
+
+fn cached(file: &Path) -> Option<Value> {
+    let credential: Value = serde_json::from_slice(&fs::read(file).ok()?).ok()?;
+    let expires: Timestamp = credential["status"]["expirationTimestamp"].as_str()?.parse().ok()?;
+    (expires.duration_since(Timestamp::now()) > MARGIN).then_some(credential)
+}
+
+/// Several kubectl may run at once, so the file is replaced by a rename.
+fn store(file: &Path, credential: &Value) -> io::Result<()> {
+    file.parent().map(|directory| DirBuilder::new().recursive(true).mode(0o700).create(directory)).transpose()?;
+    let new = file.with_extension(std::process::id().to_string());
+    OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?.write_all(credential.to_string().as_bytes())?;
+    fs::rename(new, file)
+}
+
+impl Credential {
+    /// Each login has its own file. A password is left out of the name, because its digest could be searched.
+    fn cache_file(&self, selection: &dyn Selection) -> Option<PathBuf> {
+        let mut login = Vec::from_iter(environment().filter(|(name, _)| name.starts_with("OS_") && name != "OS_PASSWORD"));
+        login.sort();
+        let name =
+            data_encoding::HEXLOWER.encode(&Sha256::digest(json!([login, selection.cloud_name(), self.role, self.lifetime]).to_string()));
+        Some(std::env::home_dir()?.join(format!(".kube/cache/jeroboam/{}-{name:.16}.json", self.cluster)))
+    }
+
+    /// Prints the credential.
+    pub fn run(&self, selection: &dyn Selection) -> Result<(), Error> {
+        let file = self.cache_file(selection);
+        if let Some(credential) = file.as_deref().filter(|_| !self.refresh).and_then(cached) {
+            return self.output.print(&credential, &format!("{credential}\n"));
+        }
+        let missing = || Error::Usage("there is no login to the cloud; set OS_CLOUD or the other OS_* variables".to_owned());
+        let profile = Profile::find(selection.cloud_name(), &environment().collect()).map_err(convert)?.ok_or_else(missing)?;
+        let session = profile.service_session(Limits::default(), &api::OPTION_TYPES).map_err(convert)?;
+        let (path, body) = (format!("/clusters/{}/credentials", self.cluster), json!({"role": self.role, "lifetime": self.lifetime}));
+        let response =
+            api::cloud_runtime(&profile)?.block_on(session.call(api::MEMBERS, Method::POST, &path, Some(&body))).map_err(convert)?;
+        let credential: Value =
+            serde_json::from_slice(&response.body).map_err(|error| Error::Unreachable(format!("invalid response: {error}")))?;
+        if let Some(Err(error)) = file.map(|file| store(&file, &credential)) {
+            eprintln!("jeroboam: warning: cannot cache the credential: {error}");
+        }
+        self.output.print(&credential, &format!("{credential}\n"))
+    }
+}

@@ -1,0 +1,28 @@
+//! The sessions with which a driver's user acts in its tenants' projects. Clusters thus outlive their creator's account.
+
+use std::{convert::Infallible, sync::Arc};
+
+use drivers_core::cache::Cache;
+use openstack_client::{Credentials, Scope};
+
+/// The most sessions that are kept without being in use.
+const SPARE: usize = 4096;
+
+/// Caches a session, and so its token, for each project.
+#[derive(Debug)]
+pub struct Tenants<T>(Cache<String, T, SPARE>);
+
+impl<T> Default for Tenants<T> {
+    fn default() -> Self {
+        Self(Cache::default())
+    }
+}
+
+impl<T> Tenants<T> {
+    /// Returns a project's session, which `open` creates from `own` with that scope. `None` if `own` is bound to its project.
+    pub fn get(&self, own: &Credentials, project: &str, open: impl FnOnce(Credentials) -> T) -> Option<Arc<T>> {
+        let Credentials::Password { user, password, .. } = own else { return None };
+        let scoped = || Credentials::Password { user: user.clone(), password: password.clone(), scope: Scope::Project(project.to_owned()) };
+        self.0.get(project.to_owned(), |_| true, || Ok::<_, Infallible>(open(scoped()))).ok()
+    }
+}

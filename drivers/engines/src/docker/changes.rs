@@ -1,0 +1,99 @@
+//! Container state changes: inspect, act by Docker's ID, inspect again.
+
+use bollard::{
+    errors::Error as Failure,
+    query_parameters::{RestartContainerOptionsBuilder, StopContainerOptionsBuilder},
+};
+use drivers_core::{Error, Mark, ObservedContainer, limit};
+use futures::future::join_all;
+use model::{container::ContainerStatus, id::ContainerId};
+
+use crate::docker::{
+    client::{CallError, Client},
+    containers,
+    replicas::{self, Replica},
+};
+
+/// A requested state change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    Start,
+    Stop,
+    Pause,
+    Unpause,
+    Reboot,
+}
+
+impl Change {
+    /// Returns whether a container in this state accepts the change.
+    fn is_allowed_from(self, status: ContainerStatus) -> bool {
+        match self {
+            Self::Start => status != ContainerStatus::Paused,
+            Self::Pause => status == ContainerStatus::Running,
+            Self::Unpause => status == ContainerStatus::Paused,
+            Self::Stop | Self::Reboot => true,
+        }
+    }
+    /// Returns whether this is the target state. A reboot has none.
+    fn is_reached(self, status: ContainerStatus) -> bool {
+        match self {
+            Self::Start | Self::Unpause => status == ContainerStatus::Running,
+            Self::Stop => status == ContainerStatus::Stopped,
+            Self::Pause => status == ContainerStatus::Paused,
+            Self::Reboot => false,
+        }
+    }
+}
+
+/// Applies the change to all replicas, and returns the container afterwards. One that fails does not keep the others from changing.
+pub(crate) async fn apply(client: &Client, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
+    let first = containers::find_owned(client, mark.cluster, id, 0).await?;
+    let other = async |index| apply_to(client, containers::find_owned(client, mark.cluster, id, index).await?, change).await;
+    let others = join_all((1..first.count).map(other));
+    let (first, others) = tokio::join!(apply_to(client, first, change), others);
+    let all = [first].into_iter().chain(others).collect::<Result<_, _>>()?;
+    replicas::combine(all).ok_or_else(|| containers::gone(id, 0))
+}
+
+/// Applies the change unless the replica is already in the target state.
+async fn apply_to(client: &Client, before: Replica, change: Change) -> Result<Replica, Error> {
+    if change.is_reached(before.observed.status) {
+        return Ok(before);
+    }
+    let find = || containers::find_owned(client, before.observed.cluster, before.observed.id, before.index);
+    let outcome = act(&client.docker()?, &before.observed.external_id, change).await.map_err(CallError::from);
+    model::fault_point!("docker::container::acted", Err(Error::Timeout("the answer was lost".to_owned())));
+    // An error response is not conclusive: a concurrent caller may have been faster, and a 404 may refer to the container, its network or
+    // its program.
+    let Err(failure) = outcome else { return find().await };
+    if let CallError::Error(error) = failure {
+        return Err(error);
+    }
+    let after = find().await?;
+    if change.is_reached(after.observed.status) {
+        return Ok(after);
+    }
+    Err(match failure {
+        // Engines differ in the status code for a change that the container's state forbids.
+        CallError::Response(_, message) if !change.is_allowed_from(after.observed.status) => Error::State(message),
+        CallError::Response(404, message) => Error::Refused(message),
+        // Another program on the host has the port, and retries would only hide that.
+        CallError::Response(_, message)
+            if ["address already in use", "port is already allocated"].iter().any(|part| message.contains(part)) =>
+        {
+            Error::State(message)
+        }
+        failure => failure.into(),
+    })
+}
+
+async fn act(docker: &bollard::Docker, external_id: &str, change: Change) -> Result<(), Failure> {
+    let grace = i32::try_from(limit::GRACE.as_secs()).unwrap_or(i32::MAX);
+    match change {
+        Change::Start => docker.start_container(external_id, None).await.map(drop),
+        Change::Stop => docker.stop_container(external_id, Some(StopContainerOptionsBuilder::new().t(grace).build())).await.map(drop),
+        Change::Pause => docker.pause_container(external_id).await,
+        Change::Unpause => docker.unpause_container(external_id).await,
+        Change::Reboot => docker.restart_container(external_id, Some(RestartContainerOptionsBuilder::new().t(grace).build())).await,
+    }
+}

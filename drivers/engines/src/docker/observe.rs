@@ -1,0 +1,170 @@
+//! Converts Docker API responses to observed state.
+
+use std::collections::{BTreeMap, HashMap};
+
+use bollard::models::{
+    ContainerInspectResponse, ContainerState, ContainerStateStatusEnum as DockerStatus, ContainerSummary,
+    ContainerSummaryStateEnum as SummaryStatus, EndpointSettings, SystemInfo,
+};
+use drivers_core::{ObservedContainer, ObservedEngine, ObservedNode, mark};
+use model::{cluster::Health, container::ContainerStatus};
+
+/// Converts an inspection. Returns `None` if the container lacks our labels.
+pub(crate) fn container(reported: ContainerInspectResponse) -> Option<ObservedContainer> {
+    let config = reported.config.unwrap_or_default();
+    let state = reported.state.unwrap_or_default();
+    let mut observed = labelled(&config.labels?)?;
+    observed.external_id = reported.id?;
+    observed.image = config.image.unwrap_or_default();
+    observed.status = status(&state);
+    observed.reason = reason(&state);
+    observed.exit_code = state.exit_code.filter(|_| matches!(state.status, Some(DockerStatus::EXITED | DockerStatus::DEAD)));
+    observed.address = address(reported.network_settings.and_then(|settings| settings.networks));
+    Some(observed)
+}
+
+/// Converts the list entry of a running or paused container. Other states need an inspection, and so does a container that serves.
+pub(crate) fn listed(reported: &ContainerSummary) -> Option<ObservedContainer> {
+    let status = match reported.state? {
+        SummaryStatus::RUNNING => ContainerStatus::Running,
+        SummaryStatus::PAUSED => ContainerStatus::Paused,
+        _ => return None,
+    };
+    let mut observed = labelled(reported.labels.as_ref().filter(|labels| !labels.contains_key(mark::REPLICAS))?)?;
+    observed.external_id = reported.id.clone()?;
+    observed.image = reported.image.clone().unwrap_or_default();
+    observed.status = status;
+    observed.address = address(reported.network_settings.clone().and_then(|settings| settings.networks));
+    Some(observed)
+}
+
+/// Reports the engine's host as the cluster's only node.
+pub(crate) fn engine(reported: SystemInfo, address: Option<String>) -> ObservedEngine {
+    let name = reported.name.unwrap_or_default();
+    let node = ObservedNode {
+        external_id: reported.id.unwrap_or_else(|| name.clone()),
+        name: name.clone(),
+        address,
+        image: reported.operating_system,
+        group: None,
+        master: false,
+        ready: true,
+        processors: reported.ncpu.and_then(|count| u32::try_from(count).ok()).unwrap_or(0),
+        memory_bytes: reported.mem_total.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or(0),
+    };
+    let parts = [("api".to_owned(), "ok".to_owned()), (format!("{name}.Ready"), "True".to_owned())];
+    ObservedEngine {
+        coe_version: reported.server_version.clone(),
+        container_version: reported.server_version,
+        health: Some(Health::Healthy),
+        health_reason: BTreeMap::from(parts),
+        nodes: vec![node],
+    }
+}
+
+/// Returns a container with only the fields that the labels provide.
+pub(crate) fn labelled(labels: &HashMap<String, String>) -> Option<ObservedContainer> {
+    let label = |key: &str| labels.get(key).map(String::as_str);
+    Some(ObservedContainer {
+        id: label(mark::CONTAINER)?.parse().ok()?,
+        cluster: label(mark::CLUSTER)?.parse().ok()?,
+        external_id: String::new(),
+        name: label(mark::NAME).unwrap_or_default().to_owned(),
+        epoch: label(mark::EPOCH).and_then(|epoch| epoch.parse().ok()).unwrap_or(0),
+        operation: label(mark::OPERATION).and_then(|operation| operation.parse().ok()),
+        status: ContainerStatus::Unknown,
+        reason: None,
+        exit_code: None,
+        image: String::new(),
+        address: None,
+        serving: None,
+    })
+}
+
+/// A container whose start failed is in error. One that ran and exited is stopped, whatever its exit code.
+fn status(state: &ContainerState) -> ContainerStatus {
+    let failed = state.error.as_deref().is_some_and(|error| !error.is_empty());
+    match state.status {
+        Some(DockerStatus::RUNNING | DockerStatus::RESTARTING | DockerStatus::STOPPING) => ContainerStatus::Running,
+        Some(DockerStatus::PAUSED) => ContainerStatus::Paused,
+        Some(DockerStatus::CREATED) if failed => ContainerStatus::Error,
+        Some(DockerStatus::CREATED | DockerStatus::EXITED | DockerStatus::STOPPED) => ContainerStatus::Stopped,
+        Some(DockerStatus::DEAD) => ContainerStatus::Error,
+        Some(DockerStatus::REMOVING | DockerStatus::EMPTY) | None => ContainerStatus::Unknown,
+    }
+}
+
+fn reason(state: &ContainerState) -> Option<String> {
+    if let Some(error) = state.error.as_ref().filter(|error| !error.is_empty()) {
+        return Some(error.clone());
+    }
+    match (state.status, state.oom_killed, state.exit_code) {
+        (Some(DockerStatus::EXITED), Some(true), _) => Some("killed: out of memory".to_owned()),
+        (Some(DockerStatus::EXITED), _, Some(code)) if code != 0 => Some(format!("ended with exit status {code}")),
+        (Some(DockerStatus::RESTARTING), _, Some(code)) => Some(format!("restarting after exit status {code}")),
+        (Some(DockerStatus::DEAD), ..) => Some("the engine failed to remove the container".to_owned()),
+        (Some(DockerStatus::REMOVING), ..) => Some("the container is being removed".to_owned()),
+        _ => None,
+    }
+}
+
+fn address(networks: Option<HashMap<String, EndpointSettings>>) -> Option<String> {
+    let mut addresses: Vec<String> = networks?.into_values().filter_map(|endpoint| endpoint.ip_address).collect();
+    addresses.retain(|address| !address.is_empty());
+    addresses.into_iter().min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bollard::models::ContainerConfig;
+
+    const ID: &str = "00000000-0000-0000-0000-000000000001";
+
+    fn reported(word: DockerStatus, error: &str, exit_code: i64) -> ContainerInspectResponse {
+        let labels = [(mark::CONTAINER, ID), (mark::CLUSTER, ID), (mark::EPOCH, "7")];
+        let labels = labels.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let state =
+            ContainerState { status: Some(word), error: Some(error.to_owned()), exit_code: Some(exit_code), ..ContainerState::default() };
+        ContainerInspectResponse {
+            id: Some("abc".to_owned()),
+            config: Some(ContainerConfig { labels: Some(labels), ..ContainerConfig::default() }),
+            state: Some(state),
+            ..ContainerInspectResponse::default()
+        }
+    }
+
+    #[test]
+    fn every_docker_state_is_mapped() {
+        use ContainerStatus::{Error, Paused, Running, Stopped, Unknown};
+        for (word, error, exit, status, reason) in [
+            (DockerStatus::CREATED, "", 0, Stopped, None),
+            (DockerStatus::CREATED, "no such program", 127, Error, Some("no such program")),
+            (DockerStatus::RUNNING, "", 0, Running, None),
+            (DockerStatus::PAUSED, "", 0, Paused, None),
+            (DockerStatus::RESTARTING, "", 1, Running, Some("restarting after exit status 1")),
+            (DockerStatus::EXITED, "", 0, Stopped, None),
+            (DockerStatus::EXITED, "", 3, Stopped, Some("ended with exit status 3")),
+            (DockerStatus::REMOVING, "", 0, Unknown, Some("the container is being removed")),
+            (DockerStatus::DEAD, "", 0, Error, Some("the engine failed to remove the container")),
+        ] {
+            let observed = container(reported(word, error, exit)).unwrap();
+            assert_eq!((observed.status, observed.reason.as_deref()), (status, reason), "{word}");
+            assert_eq!(observed.exit_code, (word == DockerStatus::EXITED || word == DockerStatus::DEAD).then_some(exit), "{word}");
+            assert_eq!((observed.epoch, observed.operation), (7, None));
+        }
+    }
+
+    #[test]
+    fn objects_without_valid_labels_are_foreign() {
+        for broken in [mark::CONTAINER, mark::CLUSTER] {
+            for label in [None, Some("not an id")] {
+                let mut reported = reported(DockerStatus::RUNNING, "", 0);
+                let labels = reported.config.as_mut().and_then(|config| config.labels.as_mut()).unwrap();
+                labels.remove(broken);
+                labels.extend(label.map(|label| (broken.to_owned(), label.to_owned())));
+                assert_eq!(container(reported), None);
+            }
+        }
+    }
+}

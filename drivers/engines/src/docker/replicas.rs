@@ -1,0 +1,148 @@
+//! The Docker containers that make up one of ours, and their combined state.
+
+use std::collections::HashMap;
+
+use bollard::models::{ContainerInspectResponse, ContainerStateStatusEnum as DockerStatus, HealthStatusEnum, PortMap};
+use drivers_core::{Error, ObservedContainer, mark};
+use model::container::{
+    ContainerStatus, Serving,
+    serving::{ContainerHealth, Endpoint, MAX_REPLICAS},
+};
+
+use super::observe;
+
+/// One Docker container with our labels.
+#[derive(Clone, Debug)]
+pub(crate) struct Replica {
+    pub(crate) observed: ObservedContainer,
+    pub(crate) index: u32,
+    /// The number of replicas that its container should have.
+    pub(crate) count: u32,
+}
+
+/// Returns the number of replicas in the labels of a container that serves. The tenant may control the engine, so it is bounded.
+pub(crate) fn count(labels: &HashMap<String, String>) -> Option<u32> {
+    Some(labels.get(mark::REPLICAS)?.parse::<u32>().ok()?.clamp(1, MAX_REPLICAS))
+}
+
+/// Returns the error for a replica that a container does not have.
+pub(crate) fn missing(index: u32) -> Error {
+    Error::Gone(format!("the container has no replica {}", index.saturating_add(1)))
+}
+
+/// Says that only some replicas run, with the reason of another one.
+pub(crate) fn shortfall(running: u32, count: u32, reason: Option<&str>) -> String {
+    format!("{running} of {count} replicas are running{}", reason.map(|reason| format!("; {reason}")).unwrap_or_default())
+}
+
+impl Replica {
+    pub(crate) fn only(observed: ObservedContainer) -> Self {
+        Self { observed, index: 0, count: 1 }
+    }
+
+    /// Converts an inspection. `host` stands for a port that is published on all addresses.
+    pub(crate) fn of(reported: ContainerInspectResponse, host: &str) -> Option<Self> {
+        let labels = reported.config.as_ref()?.labels.as_ref()?;
+        let (count, index) = (count(labels), labels.get(mark::REPLICA).and_then(|index| index.parse().ok()).unwrap_or(0));
+        let serving = count.map(|_| serving(&reported, host));
+        Some(Self { observed: ObservedContainer { serving, ..observe::container(reported)? }, index, count: count.unwrap_or(1) })
+    }
+}
+
+fn serving(reported: &ContainerInspectResponse, host: &str) -> Serving {
+    let Some(state) = reported.state.as_ref().filter(|state| state.status == Some(DockerStatus::RUNNING)) else {
+        return Serving::default();
+    };
+    let health = match state.health.as_ref().and_then(|health| health.status) {
+        Some(HealthStatusEnum::HEALTHY) => Some(ContainerHealth::Healthy),
+        Some(HealthStatusEnum::STARTING) => Some(ContainerHealth::Starting),
+        Some(HealthStatusEnum::UNHEALTHY) => Some(ContainerHealth::Unhealthy),
+        Some(HealthStatusEnum::NONE | HealthStatusEnum::EMPTY) | None => None,
+    };
+    let ports = reported.network_settings.as_ref().and_then(|settings| settings.ports.as_ref());
+    Serving { running: 1, health: health.map(i32::from), endpoints: ports.map(|ports| endpoints(ports, host)).unwrap_or_default() }
+}
+
+fn endpoints(ports: &PortMap, host: &str) -> Vec<Endpoint> {
+    let bindings = ports.iter().flat_map(|(port, bindings)| bindings.iter().flatten().map(move |binding| (port, binding)));
+    let mut endpoints = Vec::from_iter(bindings.filter_map(|(port, binding)| {
+        let bound = binding.host_ip.as_ref().and_then(|address| address.parse::<std::net::IpAddr>().ok());
+        let host = bound.filter(|address| !address.is_unspecified()).map_or_else(|| host.to_owned(), |address| address.to_string());
+        Some(Endpoint { port: binding.host_port.as_ref()?.parse().ok()?, udp: port.ends_with("/udp"), host, node: String::new() })
+    }));
+    endpoints.sort_unstable();
+    endpoints.dedup();
+    endpoints.truncate(model::container::port::MAX_PORTS);
+    endpoints
+}
+
+/// Combines the replicas of one container; `None` if there are none. It is running as long as one replica is.
+pub(crate) fn combine(mut replicas: Vec<Replica>) -> Option<ObservedContainer> {
+    replicas.sort_by_key(|replica| replica.index);
+    let count = replicas.first()?.count;
+    replicas.truncate(usize::try_from(count).ok()?);
+    let all = Vec::from_iter(replicas.into_iter().map(|replica| replica.observed));
+    let mut combined = all.first()?.clone();
+    if count == 1 {
+        return Some(combined);
+    }
+    let (parts, has) = (|| all.iter().filter_map(|one| one.serving.as_ref()), |status| all.iter().any(|one| one.status == status));
+    let (running, is_whole) = (parts().map(|part| part.running).sum(), u32::try_from(all.len()) == Ok(count));
+    let reason = all.iter().find_map(|one| one.reason.as_deref()).or((!is_whole).then_some("a replica no longer exists on the engine"));
+    let worst = parts().filter_map(|part| part.health).max();
+    let health = worst.map(|worst| if running < count { ContainerHealth::Unhealthy.into() } else { worst });
+    combined.serving = Some(Serving { running, health, endpoints: parts().flat_map(|part| part.endpoints.clone()).collect() });
+    combined.status =
+        match [ContainerStatus::Running, ContainerStatus::Paused, ContainerStatus::Error].into_iter().find(|status| has(*status)) {
+            Some(status) => status,
+            None if is_whole => combined.status,
+            None => ContainerStatus::Error,
+        };
+    let is_running = combined.status == ContainerStatus::Running;
+    combined.reason = if is_running && running < count { Some(shortfall(running, count, reason)) } else { reason.map(str::to_owned) };
+    combined.exit_code = all.iter().filter_map(|one| one.exit_code).max_by_key(|code| *code != 0).filter(|_| !is_running);
+    Some(combined)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn replica(index: u32, status: &str, health: &str, exit_code: i64) -> Replica {
+        let id = "00000000-0000-0000-0000-000000000001";
+        let labels = json!({mark::CONTAINER: id, mark::CLUSTER: id, mark::REPLICAS: "2", mark::REPLICA: index.to_string()});
+        let bindings = ["0.0.0.0", "::"].map(|address| json!({"HostIp": address, "HostPort": (30_000 + index).to_string()}));
+        let reported = json!({
+            "Id": index.to_string(), "Config": {"Labels": labels}, "NetworkSettings": {"Ports": {"80/tcp": bindings, "9/udp": null}},
+            "State": {"Status": status, "ExitCode": exit_code, "Health": {"Status": health}},
+        });
+        Replica::of(serde_json::from_value(reported).unwrap(), "192.0.2.1").unwrap()
+    }
+
+    #[test]
+    fn a_replica_that_is_missing_or_down_never_counts_as_healthy() {
+        let up = |index| replica(index, "running", "healthy", 0);
+        let describe = |replicas| {
+            let ObservedContainer { status, reason, exit_code, serving, .. } = combine(replicas).unwrap();
+            let serving = serving.unwrap();
+            let ports = Vec::from_iter(serving.endpoints.iter().map(|endpoint| format!("{}:{}", endpoint.host, endpoint.port)));
+            format!("{status:?} {:?} {exit_code:?} {ports:?} {}", serving.health.map(|_| serving.health()), reason.unwrap_or_default())
+        };
+        for (replicas, expected) in [
+            (vec![up(1), up(0)], r#"Running Some(Healthy) None ["192.0.2.1:30000", "192.0.2.1:30001"] "#),
+            (vec![up(0), replica(1, "running", "starting", 0)], "Running Some(Starting)"),
+            (
+                vec![replica(0, "exited", "healthy", 3), up(1)],
+                r#"Running Some(Unhealthy) None ["192.0.2.1:30001"] 1 of 2 replicas are running; ended"#,
+            ),
+            (vec![up(1)], r#"Running Some(Unhealthy) None ["192.0.2.1:30001"] 1 of 2 replicas are running; a replica no longer"#),
+            (vec![replica(0, "exited", "healthy", 3), replica(1, "exited", "healthy", 0)], "Stopped None Some(3) [] ended"),
+            (vec![replica(0, "created", "", 0)], "Error None None [] a replica no longer"),
+        ] {
+            let described = describe(replicas);
+            assert!(described.starts_with(expected), "{described}");
+        }
+    }
+}

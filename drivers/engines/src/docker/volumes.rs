@@ -1,0 +1,183 @@
+//! Docker volumes for containers.
+//!
+//! An anonymous volume is named after its container and its index, carries the container's label, and is removed after it. A named volume
+//! belongs to the cluster, has no container label, and is removed with the cluster. Docker creates either with the first container that
+//! mounts it, and reuses it, so a recreated container keeps its data.
+//!
+//! The template may select a volume driver. A Cinder volume is attached to the node beforehand and mounted as a local disk; any other
+//! driver is a Docker plugin that creates and attaches its own storage.
+
+use std::{collections::HashMap, time::Duration};
+
+use bollard::{
+    models::{Mount, MountType, MountVolumeOptions, MountVolumeOptionsDriverConfig as DriverConfig, Volume},
+    query_parameters::{ListVolumesOptionsBuilder, RemoveVolumeOptions},
+};
+use drivers_core::{DesiredContainer, Error, Mark, TaggedResource, mark};
+use model::{
+    container::{self, volume::CINDER},
+    id::{ClusterId, ContainerId},
+};
+
+use crate::docker::{
+    client::{CallError, Client},
+    name,
+};
+
+/// Backoff while a volume is still in use.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
+
+/// The characters of a volume ID that fit into a virtio disk's serial number.
+const MAX_EXCERPT: usize = 20;
+
+/// Returns the volume driver and its options; `None` stores the volume on the engine's disk.
+fn driver_config(volume: &container::Volume) -> Option<DriverConfig> {
+    let driver = volume.driver.as_deref()?;
+    let size = volume.size.map(|size| size.to_string());
+    let (name, options) = if driver == CINDER {
+        let id: String = volume.id.iter().flat_map(|id| id.chars()).take(MAX_EXCERPT).collect();
+        ("local", [("type", Some("ext4".to_owned())), ("device", Some(format!("/dev/disk/by-id/virtio-{id}")))])
+    } else {
+        (driver, [("size", size), ("volumetype", volume.volume_type.clone())])
+    };
+    let options = options.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect();
+    Some(DriverConfig { name: Some(name.to_owned()), options: Some(options) })
+}
+
+/// Returns a container's mounts, with the labels for volumes that Docker creates for them.
+pub(crate) fn mounts(mark: &Mark, desired: &DesiredContainer) -> Vec<Mount> {
+    let mount = |(index, volume): (usize, &container::Volume)| {
+        let mut labels: HashMap<String, String> = mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
+        let source = match &volume.name {
+            Some(name) => name::shared_volume(mark.cluster, name),
+            None => {
+                labels.insert(mark::CONTAINER.to_owned(), desired.id.to_string());
+                name::own_volume(desired.id, index)
+            }
+        };
+        Mount {
+            typ: Some(MountType::VOLUME),
+            source: Some(source),
+            target: Some(volume.mount_path.clone()),
+            read_only: Some(volume.read_only),
+            volume_options: Some(MountVolumeOptions {
+                labels: Some(labels),
+                driver_config: driver_config(volume),
+                ..MountVolumeOptions::default()
+            }),
+            ..Mount::default()
+        }
+    };
+    desired.spec.volumes.iter().enumerate().map(mount).collect()
+}
+
+/// Fails if one of the container's volumes exists without the cluster's label, so that we never write to a foreign volume.
+pub(crate) async fn check_owner(client: &Client, mark: &Mark, desired: &DesiredContainer) -> Result<(), Error> {
+    for mount in mounts(mark, desired) {
+        let name = mount.source.unwrap_or_default();
+        match client.docker()?.inspect_volume(&name).await.map_err(CallError::from) {
+            Ok(reported) if is_of(&reported, mark.cluster) => {}
+            Ok(_) => return Err(Error::Refused(format!("volume {name} already exists and was not created for this cluster"))),
+            Err(CallError::Response(404, _)) => {}
+            Err(failure) => return Err(failure.into()),
+        }
+    }
+    Ok(())
+}
+
+fn is_of(reported: &Volume, cluster: ClusterId) -> bool {
+    reported.labels.get(mark::CLUSTER).is_some_and(|label| *label == cluster.to_string())
+}
+
+/// Removes the anonymous volumes of a removed container.
+pub(crate) async fn clear(client: &Client, mark: &Mark, id: ContainerId) -> Result<(), Error> {
+    for volume in list(client, &name::of_container(id)).await? {
+        if is_of(&volume, mark.cluster) {
+            remove(client, &volume.name).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Removes all volumes with the cluster's label, and returns their number.
+pub async fn sweep(client: &Client, cluster: ClusterId) -> Result<usize, Error> {
+    let volumes = list(client, &name::of_cluster(cluster)).await?;
+    for volume in &volumes {
+        remove(client, &volume.name).await?;
+    }
+    Ok(volumes.len())
+}
+
+/// Lists the volumes of all clusters.
+pub async fn list_tagged(client: &Client) -> Result<Vec<TaggedResource>, Error> {
+    let row = |volume: Volume| {
+        let cluster = volume.labels.get(mark::CLUSTER)?.parse().ok()?;
+        Some(TaggedResource { cluster, what: "volume", id: volume.name.clone(), name: volume.name })
+    };
+    Ok(list(client, &name::of_any_cluster()).await?.into_iter().filter_map(row).collect())
+}
+
+async fn list(client: &Client, filter: &HashMap<String, Vec<String>>) -> Result<Vec<Volume>, Error> {
+    let options = ListVolumesOptionsBuilder::new().filters(filter).build();
+    let reported = client.docker()?.list_volumes(Some(options)).await.map_err(|failure| Error::from(CallError::from(failure)))?;
+    Ok(reported.volumes.unwrap_or_default())
+}
+
+/// Removes a volume. A missing one is not an error; one in use is busy.
+async fn remove(client: &Client, name: &str) -> Result<(), Error> {
+    match client.docker()?.remove_volume(name, None::<RemoveVolumeOptions>).await.map_err(CallError::from) {
+        Ok(()) | Err(CallError::Response(404, _)) => Ok(()),
+        Err(CallError::Response(409, reason)) => Err(Error::Busy { reason, retry_after: RETRY_AFTER }),
+        Err(failure) => Err(failure.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::container::ContainerSpec;
+
+    use super::*;
+
+    #[test]
+    fn unnamed_volume_belongs_to_its_container_and_named_to_its_cluster() {
+        let mark = Mark { cluster: uuid::Uuid::from_u128(1).into(), epoch: 7, operation: Default::default() };
+        let own = container::Volume { mount_path: "/a".to_owned(), size: Some(3), ..Default::default() };
+        let shared =
+            container::Volume { mount_path: "/b".to_owned(), name: Some("conf".to_owned()), read_only: true, ..Default::default() };
+        let spec = ContainerSpec { volumes: vec![own, shared], ..ContainerSpec::default() };
+        let mounts = mounts(&mark, &DesiredContainer { id: uuid::Uuid::from_u128(2).into(), spec, ..DesiredContainer::default() });
+        let reported: Vec<_> = mounts
+            .iter()
+            .map(|mount| {
+                let labels = mount.volume_options.as_ref().and_then(|options| options.labels.as_ref()).unwrap();
+                (mount.source.as_deref().unwrap(), mount.target.as_deref().unwrap(), mount.read_only, labels.contains_key(mark::CONTAINER))
+            })
+            .collect();
+        let expected = [
+            ("jeroboam-00000000-0000-0000-0000-000000000002-0", "/a", Some(false), true),
+            ("jeroboam-00000000-0000-0000-0000-000000000001-conf", "/b", Some(true), false),
+        ];
+        assert_eq!(reported, expected);
+    }
+
+    #[test]
+    fn volume_options_depend_on_the_volume_driver() {
+        let told = |driver: Option<&str>| {
+            let text = |text: &str| Some(text.to_owned());
+            let volume = container::Volume {
+                driver: driver.map(str::to_owned),
+                id: text("0b8c6a55-2f4e-4a07-b4c5-5f7f3c9fbd10"),
+                size: Some(3),
+                volume_type: text("fast"),
+                ..Default::default()
+            };
+            let config = driver_config(&volume)?;
+            let mut options: Vec<_> = config.options?.into_iter().map(|(key, value)| format!("{key}={value}")).collect();
+            options.sort();
+            Some(format!("{} {}", config.name?, options.join(",")))
+        };
+        assert_eq!(told(None), None);
+        assert_eq!(told(Some("cinder")).as_deref(), Some("local device=/dev/disk/by-id/virtio-0b8c6a55-2f4e-4a07-b,type=ext4"));
+        assert_eq!(told(Some("rexray")).as_deref(), Some("rexray size=3,volumetype=fast"));
+    }
+}

@@ -1,0 +1,296 @@
+//! Converts Kubernetes objects to observed state.
+
+use std::collections::BTreeMap;
+
+use drivers_core::{ObservedEngine, ObservedNode, ObservedWorkload, WorkloadName, untrusted::select::Fields};
+use model::{
+    cluster::Health,
+    workload::{WorkloadKind, WorkloadStatus},
+};
+use serde_json::Value;
+
+use crate::kubernetes::object::{Metadata, list, text};
+
+/// The old and the current label of master nodes.
+const MASTERS: [&str; 2] = ["node-role.kubernetes.io/master", "node-role.kubernetes.io/control-plane"];
+
+/// The most characters that [`shortened`] keeps.
+const MAX_REASON: usize = 400;
+
+/// The fields that [`readiness_of`] needs.
+pub(super) const CONDITIONS: &[&str] = &["status", "conditions", "type"];
+/// The further fields of a [`NodeStatus`].
+#[rustfmt::skip]
+pub(super) const NODE_DETAILS: &[&str] = &[
+    MASTERS[0], MASTERS[1], "addresses", "address", "capacity", "cpu", "memory", "nodeInfo", "osImage", "containerRuntimeVersion",
+];
+pub(super) const NODE: Fields = Fields::new(&[Metadata::FIELDS, CONDITIONS, NODE_DETAILS]);
+/// The fields that [`workload`] needs.
+pub(super) const WORKLOAD: Fields = Fields::new(&[
+    Metadata::FIELDS,
+    CONDITIONS,
+    &["spec", "reason", "message", "replicas", "readyReplicas", "clusterIP", "loadBalancer", "ingress"],
+    &["phase", "nodeName", "podIP", "initContainerStatuses", "containerStatuses", "state", "waiting"],
+]);
+
+/// The part of a Node object that a poll keeps.
+pub(super) struct NodeStatus {
+    node: ObservedNode,
+    readiness: &'static str,
+    runtime: Option<String>,
+}
+
+impl NodeStatus {
+    pub(super) fn read(object: &Value) -> Self {
+        let runtime = text(object, "/status/nodeInfo/containerRuntimeVersion").map(str::to_owned);
+        Self { node: node(object), readiness: readiness_of(object), runtime }
+    }
+}
+
+/// Builds the cluster's state from `/version`, `/readyz` (`ok` or its error message) and the nodes.
+pub(super) fn engine(version: &Value, readiness: &str, nodes: &[NodeStatus]) -> ObservedEngine {
+    let mut machines: Vec<ObservedNode> = nodes.iter().map(|status| status.node.clone()).collect();
+    machines.sort_by(|one, other| one.name.cmp(&other.name));
+    let mut health_reason = BTreeMap::from([("api".to_owned(), readiness.to_owned())]);
+    health_reason.extend(nodes.iter().map(|status| (format!("{}.Ready", status.node.name), status.readiness.to_owned())));
+    let healthy = readiness == "ok" && machines.iter().all(|node| node.ready);
+    ObservedEngine {
+        coe_version: text(version, "/gitVersion").map(str::to_owned),
+        container_version: nodes.iter().find_map(|status| status.runtime.clone()),
+        health: Some(if healthy { Health::Healthy } else { Health::Unhealthy }),
+        health_reason,
+        nodes: machines,
+    }
+}
+
+/// Returns the status of the condition `Ready`: `True`, `False` or `Unknown`.
+pub(crate) fn readiness_of(node: &Value) -> &'static str {
+    let ready = list(node, "/status/conditions").iter().find(|condition| text(condition, "/type") == Some("Ready"));
+    let status = ready.and_then(|ready| text(ready, "/status"));
+    ["True", "False"].into_iter().find(|known| status == Some(known)).unwrap_or("Unknown")
+}
+
+/// Cuts text that a tenant controls to one line of limited length, for a status reason.
+pub(super) fn shortened(text: &str) -> String {
+    text.chars().take(MAX_REASON).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
+}
+
+/// Reads a Node.
+pub fn node(node: &Value) -> ObservedNode {
+    let labels = node.pointer("/metadata/labels");
+    let addresses = list(node, "/status/addresses");
+    let address = addresses.iter().find(|address| text(address, "/type") == Some("InternalIP"));
+    ObservedNode {
+        external_id: text(node, "/metadata/uid").unwrap_or_default().to_owned(),
+        name: text(node, "/metadata/name").unwrap_or_default().to_owned(),
+        address: address.and_then(|address| text(address, "/address")).map(str::to_owned),
+        image: text(node, "/status/nodeInfo/osImage").map(str::to_owned),
+        group: None,
+        master: labels.is_some_and(|labels| MASTERS.iter().any(|label| labels.get(label).is_some())),
+        ready: readiness_of(node) == "True",
+        processors: text(node, "/status/capacity/cpu").and_then(|cores| cores.parse().ok()).unwrap_or_default(),
+        memory_bytes: text(node, "/status/capacity/memory").and_then(bytes).unwrap_or_default(),
+    }
+}
+
+/// Parses a memory quantity such as `16Gi`.
+fn bytes(amount: &str) -> Option<u64> {
+    let digits = amount.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
+    let unit: u64 = match amount.strip_prefix(digits)? {
+        "" => 1,
+        "k" => 1000,
+        "M" => 1_000_000,
+        "G" => 1_000_000_000,
+        "Ki" => 1 << 10,
+        "Mi" => 1 << 20,
+        "Gi" => 1 << 30,
+        "Ti" => 1 << 40,
+        _ => return None,
+    };
+    digits.parse::<u64>().ok()?.checked_mul(unit)
+}
+
+/// Converts an object to a workload, or returns `None` if it is not ours. `namespace` is the tenant's name for its namespace.
+pub(crate) fn workload(kind: WorkloadKind, object: &Value, namespace: &str) -> Option<ObservedWorkload> {
+    let meta = Metadata::read(object);
+    let fields = match kind {
+        WorkloadKind::Pod => pod(object),
+        WorkloadKind::Service => service(object),
+        WorkloadKind::ReplicationController => controller(object),
+    };
+    let name = text(object, "/metadata/name")?.to_owned();
+    Some(ObservedWorkload {
+        id: meta.workload?,
+        cluster: meta.cluster?,
+        name: WorkloadName { kind, namespace: namespace.to_owned(), name },
+        external_id: meta.uid,
+        epoch: meta.epoch,
+        operation: meta.operation,
+        status: fields.status,
+        reason: fields.reason,
+        host: fields.host,
+        address: fields.address,
+        replicas: fields.replicas,
+        ready: fields.ready,
+    })
+}
+
+/// The kind-specific fields of an observed workload.
+#[derive(Default)]
+struct StatusFields {
+    status: WorkloadStatus,
+    reason: Option<String>,
+    host: Option<String>,
+    address: Option<String>,
+    replicas: Option<u32>,
+    ready: Option<u32>,
+}
+
+fn pod(object: &Value) -> StatusFields {
+    let status = match text(object, "/status/phase") {
+        Some("Pending") => WorkloadStatus::Pending,
+        Some("Running") => WorkloadStatus::Running,
+        Some("Succeeded") => WorkloadStatus::Succeeded,
+        Some("Failed") => WorkloadStatus::Failed,
+        _ => WorkloadStatus::Unknown,
+    };
+    StatusFields {
+        status,
+        reason: message(object.pointer("/status")).or_else(|| waiting(object)),
+        host: text(object, "/spec/nodeName").map(str::to_owned),
+        address: text(object, "/status/podIP").map(str::to_owned),
+        ..StatusFields::default()
+    }
+}
+
+/// Formats a status or condition as `reason: message`.
+fn message(reported: Option<&Value>) -> Option<String> {
+    let reported = reported?;
+    match (text(reported, "/reason"), text(reported, "/message")) {
+        (None, None) => None,
+        (Some(word), None) | (None, Some(word)) => Some(word.to_owned()),
+        (Some(reason), Some(message)) => Some(format!("{reason}: {message}")),
+    }
+}
+
+/// Returns why a container is waiting, or why the pod is unschedulable.
+fn waiting(object: &Value) -> Option<String> {
+    let containers = list(object, "/status/initContainerStatuses").iter().chain(list(object, "/status/containerStatuses"));
+    let usual = |word: &String| !matches!(word.as_str(), "ContainerCreating" | "PodInitializing");
+    let held = containers.filter_map(|container| message(container.pointer("/state/waiting"))).find(usual);
+    let unplaced = || {
+        let conditions = list(object, "/status/conditions").iter();
+        let mut refused = conditions.filter(|condition| text(condition, "/status") == Some("False"));
+        message(refused.find(|condition| text(condition, "/type") == Some("PodScheduled")))
+    };
+    held.or_else(unplaced)
+}
+
+fn service(object: &Value) -> StatusFields {
+    let address = text(object, "/spec/clusterIP").filter(|address| *address != "None");
+    // A load balancer service is pending until it has an ingress address.
+    let balanced = text(object, "/spec/type") == Some("LoadBalancer");
+    let waits = balanced && list(object, "/status/loadBalancer/ingress").is_empty();
+    let status = if waits { WorkloadStatus::Pending } else { WorkloadStatus::Running };
+    StatusFields { status, address: address.map(str::to_owned), ..StatusFields::default() }
+}
+
+fn controller(object: &Value) -> StatusFields {
+    let number = |pointer: &str| object.pointer(pointer).and_then(Value::as_u64).and_then(|number| u32::try_from(number).ok());
+    let (wanted, ready) = (number("/spec/replicas").unwrap_or(1), number("/status/readyReplicas").unwrap_or_default());
+    let replicas = number("/status/replicas").unwrap_or_default();
+    let failing = list(object, "/status/conditions").iter().find(|condition| text(condition, "/type") == Some("ReplicaFailure"));
+    let reached = ready >= wanted && replicas == wanted;
+    let status = if reached { WorkloadStatus::Running } else { WorkloadStatus::Pending };
+    StatusFields { status, reason: message(failing), replicas: Some(replicas), ready: Some(ready), ..StatusFields::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use drivers_core::untrusted::select::{Layout, Selector};
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns an object as a list delivers it.
+    fn selected(fields: Fields, object: &Value) -> Value {
+        Selector::new(fields, Layout::Stream).next_item(&mut object.to_string().as_bytes()).unwrap().unwrap().0
+    }
+
+    fn machine(name: &str, ready: &str) -> NodeStatus {
+        let object = json!({
+            "metadata": {"name": name, "uid": format!("uid-{name}"), "labels": {"node-role.kubernetes.io/control-plane": ""}},
+            "status": {
+                "conditions": [{"type": "MemoryPressure", "status": "False"}, {"type": "Ready", "status": ready}],
+                "addresses": [{"type": "Hostname", "address": name}, {"type": "InternalIP", "address": "10.0.0.4"}],
+                "capacity": {"cpu": "2", "memory": "16393228Ki"},
+                "nodeInfo": {"osImage": "Debian", "containerRuntimeVersion": "docker://20.10.24"},
+            },
+        });
+        NodeStatus::read(&selected(NODE, &object))
+    }
+
+    #[test]
+    fn cluster_health_covers_the_api_and_all_nodes() {
+        let version = json!({"gitVersion": "v1.20.2"});
+        let observed = engine(&version, "ok", &[machine("b", "True"), machine("a", "True")]);
+        assert_eq!(
+            (observed.health, observed.coe_version.as_deref(), observed.container_version.as_deref()),
+            (Some(Health::Healthy), Some("v1.20.2"), Some("docker://20.10.24"))
+        );
+        assert_eq!(observed.nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>(), ["a", "b"]);
+        let node = observed.nodes.first().unwrap();
+        assert_eq!(
+            (node.address.as_deref(), node.processors, node.memory_bytes, node.master),
+            (Some("10.0.0.4"), 2, 16_393_228 * 1024, true)
+        );
+        let sick = engine(&version, "ok", &[machine("a", "True"), machine("b", "Unknown")]);
+        assert_eq!((sick.health, sick.health_reason.get("b.Ready").map(String::as_str)), (Some(Health::Unhealthy), Some("Unknown")));
+        assert_eq!(engine(&version, "etcd failed", &[]).health, Some(Health::Unhealthy));
+        assert_eq!(engine(&version, "ok", &[]).health, Some(Health::Healthy));
+    }
+
+    fn marked(mut object: Value) -> Value {
+        let id = uuid::Uuid::from_u128(7).to_string();
+        object["metadata"] = json!({"name": "w", "uid": "u", "labels": {"jeroboam.cluster": id, "jeroboam.workload": id}});
+        object
+    }
+
+    fn observed(kind: WorkloadKind, object: Value) -> ObservedWorkload {
+        workload(kind, &selected(WORKLOAD, &marked(object)), "default").unwrap()
+    }
+
+    #[test]
+    fn pod_status_gives_its_node_or_failure_reason() {
+        let running = observed(WorkloadKind::Pod, json!({"spec": {"nodeName": "n1"}, "status": {"phase": "Running", "podIP": "10.1.0.2"}}));
+        assert_eq!(
+            (running.status, running.host.as_deref(), running.address.as_deref()),
+            (WorkloadStatus::Running, Some("n1"), Some("10.1.0.2"))
+        );
+        let unplaced = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes are available"});
+        let pending = observed(WorkloadKind::Pod, json!({"status": {"phase": "Pending", "conditions": [unplaced]}}));
+        assert_eq!((pending.status, pending.reason.as_deref()), (WorkloadStatus::Pending, Some("Unschedulable: 0/3 nodes are available")));
+        let held = json!([{"state": {"waiting": {"reason": "ErrImagePull"}}}]);
+        let held = observed(WorkloadKind::Pod, json!({"status": {"phase": "Pending", "containerStatuses": held}}));
+        assert_eq!(held.reason.as_deref(), Some("ErrImagePull"));
+        let making = json!([{"state": {"waiting": {"reason": "ContainerCreating"}}}]);
+        assert_eq!(observed(WorkloadKind::Pod, json!({"status": {"phase": "Pending", "containerStatuses": making}})).reason, None);
+        assert_eq!(workload(WorkloadKind::Pod, &json!({"metadata": {"name": "w"}}), "default"), None);
+    }
+
+    #[test]
+    fn controller_needs_ready_pods_and_service_needs_an_address() {
+        let controller = |replicas, ready| {
+            let status = json!({"replicas": replicas, "readyReplicas": ready});
+            observed(WorkloadKind::ReplicationController, json!({"spec": {"replicas": 3}, "status": status}))
+        };
+        assert_eq!((controller(3, 2).status, controller(3, 2).ready), (WorkloadStatus::Pending, Some(2)));
+        assert_eq!(controller(3, 3).status, WorkloadStatus::Running);
+        assert_eq!(controller(5, 5).status, WorkloadStatus::Pending, "two are still to go");
+        let service = observed(WorkloadKind::Service, json!({"spec": {"clusterIP": "10.254.0.7"}}));
+        assert_eq!((service.status, service.address.as_deref()), (WorkloadStatus::Running, Some("10.254.0.7")));
+        let outside = json!({"spec": {"clusterIP": "None", "type": "LoadBalancer"}});
+        let outside = observed(WorkloadKind::Service, outside);
+        assert_eq!((outside.status, outside.address), (WorkloadStatus::Pending, None));
+    }
+}

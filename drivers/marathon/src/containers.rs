@@ -1,0 +1,257 @@
+//! Containers as Marathon apps with zero or one instance.
+
+use std::time::Duration;
+
+use drivers_core::{DesiredContainer, Error, Mark, ObservedContainer, limit};
+use model::id::{ClusterId, ContainerId};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::{
+    app::App,
+    apps::{self, Outcome, POLL_INTERVAL, RETRY_AFTER},
+    client::Client,
+    name, spec,
+};
+
+/// Attempts after ID conflicts, before the create fails as busy.
+const MAX_ATTEMPTS: u32 = 15;
+/// The part of a call's timeout that is reserved for its last request.
+const LAST_REQUEST_RESERVE: Duration = Duration::from_secs(9);
+
+/// A requested state change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    Start,
+    Stop,
+    Reboot,
+}
+
+impl Change {
+    /// Returns the timeout of the whole call.
+    pub(super) fn limit(self) -> Duration {
+        if self == Self::Start { limit::CHANGE } else { limit::STOP }
+    }
+
+    fn instances(self) -> u32 {
+        if self == Self::Stop { 0 } else { 1 }
+    }
+}
+
+/// The next action for an app.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Next {
+    /// The target state is reached.
+    Done,
+    /// Request the change.
+    Request,
+    /// Poll again shortly.
+    Wait,
+    /// The target state is unreachable, for this reason.
+    Failed(String),
+}
+
+/// Decides the next action. The app's labels show whether this mark has already requested the change, so it is requested once. A new owner
+/// that resumes the operation does not repeat a restart either.
+fn next(app: &App, mark: &Mark, change: Change) -> Next {
+    let asked = if change == Change::Reboot { app.is_by(mark) } else { app.is_of(mark) };
+    let own = asked && app.instances == change.instances();
+    let running = app.tasks_running > 0;
+    match change {
+        Change::Stop if app.instances > 0 => Next::Request,
+        Change::Stop if app.is_locked() || running => Next::Wait,
+        Change::Stop => Next::Done,
+        Change::Reboot if !own => Next::Request,
+        _ if app.instances > 0 && running => {
+            if app.is_locked() {
+                Next::Wait
+            } else {
+                Next::Done
+            }
+        }
+        _ if !own => Next::Request,
+        _ if !app.is_locked() => Next::Done,
+        _ => app.failure().map_or(Next::Wait, Next::Failed),
+    }
+}
+
+/// Returns the container, if it exists. Fails if an app with its ID lacks our labels.
+pub(super) async fn find(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
+    Ok(inspect(client, cluster, id).await?.map(|(_, observed)| observed))
+}
+
+async fn inspect(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<Option<(App, ObservedContainer)>, Error> {
+    let app_id = name::container(cluster, id);
+    let Some(app) = apps::find(client, &app_id).await? else { return Ok(None) };
+    match app.container().filter(|observed| observed.id == id) {
+        Some(observed) => Ok(Some((app, observed))),
+        None => Err(Error::Refused(format!("Marathon app {app_id} already exists and was not created by Jeroboam"))),
+    }
+}
+
+/// Lists a cluster's containers, ordered by ID.
+pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
+    let apps = apps::of_cluster(client, cluster).await?;
+    let mut observed: Vec<ObservedContainer> =
+        apps.iter().filter_map(App::container).filter(|observed| observed.cluster == cluster).collect();
+    if observed.len() > limit::CONTAINERS {
+        return Err(Error::Broken(format!("cannot list the cluster's {} containers: the limit is {}", observed.len(), limit::CONTAINERS)));
+    }
+    observed.sort_by_key(|observed| observed.id);
+    Ok(observed)
+}
+
+fn check_owner(mark: &Mark, observed: &ObservedContainer) -> Result<(), Error> {
+    if observed.cluster == mark.cluster {
+        return Ok(());
+    }
+    Err(Error::Refused(format!("the container {} belongs to the cluster {}", observed.id, observed.cluster)))
+}
+
+/// Creates or adopts a container. The unique app ID decides races: after a conflict, the loser adopts the winner's app.
+pub(super) async fn create(
+    client: &Client,
+    cluster: ClusterId,
+    mark: &Mark,
+    desired: &DesiredContainer,
+) -> Result<ObservedContainer, Error> {
+    let app_id = name::container(cluster, desired.id);
+    let definition = spec::container(&app_id, mark, desired)?;
+    let mut created = None;
+    for _ in 0..MAX_ATTEMPTS {
+        if let Some((app, observed)) = inspect(client, cluster, desired.id).await? {
+            check_owner(mark, &observed)?;
+            if !(app.is_of(mark) && app.is_locked()) {
+                return Ok(observed);
+            }
+            // Wait for our own deployment, so that the next call need not override it.
+            created = Some(observed);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            continue;
+        }
+        if mark.cluster != cluster {
+            return Err(Error::Refused(format!("this engine serves only the cluster {cluster}")));
+        }
+        if apps::create(client, &definition).await? == Outcome::Locked {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+    let taken = || Error::Busy {
+        reason: format!("the app ID of container {} is in use by an app that is being created or removed", desired.id),
+        retry_after: RETRY_AFTER,
+    };
+    created.ok_or_else(taken)
+}
+
+/// Applies a state change and returns the container afterwards. If the deployment outlasts the call, it fails as busy, and a retry keeps
+/// waiting.
+pub(super) async fn change(
+    client: &Client,
+    cluster: ClusterId,
+    mark: &Mark,
+    id: ContainerId,
+    change: Change,
+) -> Result<ObservedContainer, Error> {
+    let end = Instant::now() + change.limit().saturating_sub(LAST_REQUEST_RESERVE);
+    loop {
+        let gone = || Error::Gone(format!("Marathon has no app {}", name::container(cluster, id)));
+        let (app, observed) = inspect(client, cluster, id).await?.ok_or_else(gone)?;
+        check_owner(mark, &observed)?;
+        app.check_epoch(mark)?;
+        match next(&app, mark, change) {
+            Next::Done => return Ok(observed),
+            Next::Failed(reason) => return Err(Error::Refused(reason)),
+            Next::Wait => {}
+            Next::Request => {
+                let body = json!({"instances": change.instances(), "labels": spec::marked(&app.labels, mark)});
+                if apps::change(client, &app, mark, &body).await? == Outcome::Gone {
+                    return Err(gone());
+                }
+            }
+        }
+        if Instant::now() >= end {
+            return Err(apps::still_deploying(&app.deployments));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Removes the app and waits for its deployments to finish. A missing app is not an error.
+pub(super) async fn remove(client: &Client, cluster: ClusterId, mark: &Mark, id: ContainerId) -> Result<(), Error> {
+    let end = Instant::now() + limit::REMOVE.saturating_sub(LAST_REQUEST_RESERVE);
+    loop {
+        let deployments = match inspect(client, cluster, id).await? {
+            Some((app, observed)) => {
+                check_owner(mark, &observed)?;
+                apps::remove(client, &app, mark).await?;
+                app.deployments
+            }
+            // The app disappears when its removal starts, but its tasks end only with the deployment.
+            None => {
+                let deployments = apps::deployments(client, |app| app == name::container(cluster, id)).await?;
+                if deployments.is_empty() {
+                    return Ok(());
+                }
+                deployments
+            }
+        };
+        if Instant::now() >= end {
+            return Err(apps::still_deploying(&deployments));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use drivers_core::mark;
+
+    use super::*;
+
+    fn app(instances: u32, running: u32, locked: bool, epoch: u64, operation: u128) -> App {
+        let inspect = json!({
+            "instances": instances, "tasksRunning": running, "deployments": if locked { json!([{"id": "d"}]) } else { json!([]) },
+            "labels": {mark::EPOCH: epoch.to_string(), mark::OPERATION: uuid::Uuid::from_u128(operation).to_string()},
+        });
+        serde_json::from_value(inspect).unwrap()
+    }
+
+    #[test]
+    fn change_is_requested_once_and_awaited() {
+        let mark = Mark { cluster: Default::default(), epoch: 7, operation: uuid::Uuid::from_u128(1).into() };
+        let other = 2;
+        for (change, app, what) in [
+            (Change::Start, app(0, 0, false, 7, 1), Next::Request),
+            (Change::Start, app(1, 0, true, 7, 1), Next::Wait),
+            (Change::Start, app(1, 1, true, 7, 1), Next::Wait),
+            (Change::Start, app(1, 1, false, 7, 1), Next::Done),
+            (Change::Start, app(1, 1, false, 3, other), Next::Done),
+            (Change::Start, app(1, 0, false, 7, 1), Next::Done),
+            (Change::Start, app(1, 0, false, 3, other), Next::Request),
+            (Change::Start, app(1, 0, true, 7, other), Next::Request),
+            (Change::Stop, app(1, 1, false, 7, 1), Next::Request),
+            (Change::Stop, app(0, 1, true, 3, other), Next::Wait),
+            (Change::Stop, app(0, 0, false, 3, other), Next::Done),
+            (Change::Reboot, app(1, 1, false, 7, other), Next::Request),
+            (Change::Reboot, app(1, 1, true, 7, 1), Next::Wait),
+            (Change::Reboot, app(1, 1, false, 7, 1), Next::Done),
+            (Change::Reboot, app(1, 1, true, 3, 1), Next::Wait),
+            (Change::Reboot, app(1, 1, false, 3, 1), Next::Done),
+            (Change::Reboot, app(1, 1, false, 3, other), Next::Request),
+        ] {
+            assert_eq!(next(&app, &mark, change), what, "{change:?} {app:?}");
+        }
+    }
+
+    #[test]
+    fn app_that_never_starts_reports_why() {
+        let mark = Mark { cluster: Default::default(), epoch: 7, operation: uuid::Uuid::from_u128(1).into() };
+        let failure = json!({
+            "instances": 1, "deployments": [{"id": "d"}],
+            "labels": {mark::EPOCH: "7", mark::OPERATION: mark.operation.to_string()},
+            "lastTaskFailure": {"message": "no such image", "version": "2026"}, "versionInfo": {"lastConfigChangeAt": "2025"},
+        });
+        let app: App = serde_json::from_value(failure).unwrap();
+        assert_eq!(next(&app, &mark, Change::Start), Next::Failed("no such image".to_owned()));
+    }
+}

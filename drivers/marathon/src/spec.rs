@@ -1,0 +1,117 @@
+//! Converts a container spec to a Marathon app definition.
+//!
+//! On every engine a container runs once per start, but Marathon restarts exited tasks. So the app has a backoff of [`RESTART_DELAY_S`]. An
+//! explicit start does not wait for it, because changing the app resets the backoff.
+//!
+//! Mesos requires a memory limit, which defaults to [`MEMORY_MIB`].
+
+use std::collections::BTreeMap;
+
+use drivers_core::{DesiredContainer, Error, Mark, limit, mark};
+use drivers_engines::docker::spec as docker;
+use serde_json::{Map, Value, json};
+
+/// Marathon's backoff before it restarts an exited task: a year.
+const RESTART_DELAY_S: u32 = 365 * 24 * 3600;
+/// The default memory, in MiB.
+pub(super) const MEMORY_MIB: u64 = 128;
+/// The default number of CPUs.
+pub(super) const PROCESSORS: f64 = 0.1;
+/// The least memory with which Mesos can start a task, in MiB.
+pub(super) const MIN_MEMORY_MIB: u64 = 32;
+
+/// Builds the definition of a stopped container.
+pub(super) fn container(id: &str, mark: &Mark, desired: &DesiredContainer) -> Result<Value, Error> {
+    let spec = &desired.spec;
+    if !spec.volumes.is_empty() {
+        return Err(Error::Refused(
+            "container volumes are not supported on Marathon; omit them, or use a cluster with the COE swarm".to_owned(),
+        ));
+    }
+    let memory = spec.memory.as_deref().map(docker::bytes).transpose()?;
+    let memory = memory.and_then(|bytes| u64::try_from(bytes).ok()).filter(|bytes| *bytes > 0);
+    let words = spec.command.as_deref().map(docker::split_command).transpose()?.unwrap_or_default();
+    let mut labels = labels(mark);
+    labels.insert(mark::CONTAINER.to_owned(), desired.id.to_string().into());
+    labels.insert(mark::NAME.to_owned(), spec.name.clone().into());
+    let mut app = json!({
+        "id": id,
+        "instances": 0,
+        "cpus": PROCESSORS,
+        "mem": memory.map_or(MEMORY_MIB, mib),
+        "env": environment(&spec.environment)?,
+        "labels": labels,
+        "container": {"type": "DOCKER", "docker": {"image": docker::image(&spec.image)?}, "portMappings": []},
+        "networks": [{"mode": "container/bridge"}],
+        "backoffSeconds": RESTART_DELAY_S,
+        "maxLaunchDelaySeconds": RESTART_DELAY_S,
+        // Never run two instances at once.
+        "upgradeStrategy": {"minimumHealthCapacity": 0, "maximumOverCapacity": 0},
+        "taskKillGracePeriodSeconds": limit::GRACE.as_secs(),
+    });
+    if let (Some(app), false) = (app.as_object_mut(), words.is_empty()) {
+        app.insert("args".to_owned(), words.into());
+    }
+    Ok(app)
+}
+
+/// Returns a mark as app labels.
+pub(super) fn labels(mark: &Mark) -> Map<String, Value> {
+    mark.labels().into_iter().map(|(key, value)| (key.to_owned(), Value::from(value))).collect()
+}
+
+/// Returns `labels` with the mark replaced.
+pub(super) fn marked(labels: &BTreeMap<String, String>, mark: &Mark) -> Map<String, Value> {
+    let mut marked: Map<String, Value> = labels.iter().map(|(key, value)| (key.clone(), Value::from(value.clone()))).collect();
+    marked.extend(self::labels(mark));
+    marked
+}
+
+/// Rounds bytes up to MiB, and to at least [`MIN_MEMORY_MIB`].
+pub(super) fn mib(bytes: u64) -> u64 {
+    bytes.div_ceil(1 << 20).max(MIN_MEMORY_MIB)
+}
+
+fn environment(spec: &BTreeMap<String, String>) -> Result<Map<String, Value>, Error> {
+    let variable = |(key, value): (&String, &String)| docker::variable(key, value).map(|()| (key.clone(), Value::from(value.clone())));
+    spec.iter().map(variable).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use model::container::{ContainerSpec, Volume};
+
+    use super::*;
+
+    #[test]
+    fn container_maps_to_a_stopped_app_that_does_not_restart() {
+        let mark = Mark { cluster: Default::default(), epoch: 7, operation: Default::default() };
+        let spec = ContainerSpec {
+            name: "my own".to_owned(),
+            image: "busybox".to_owned(),
+            command: Some("sh -c 'a  b'".to_owned()),
+            memory: Some("1000k".to_owned()),
+            environment: [("K".to_owned(), "v=w".to_owned())].into(),
+            ..ContainerSpec::default()
+        };
+        let app = container("/x", &mark, &DesiredContainer { spec, ..DesiredContainer::default() }).unwrap();
+        assert_eq!((&app["instances"], &app["mem"], &app["args"]), (&json!(0), &json!(MIN_MEMORY_MIB), &json!(["sh", "-c", "a  b"])));
+        assert_eq!((&app["env"], &app["container"]["docker"]["image"]), (&json!({"K": "v=w"}), &json!("busybox:latest")));
+        assert_eq!((&app["labels"]["jeroboam.epoch"], &app["labels"]["jeroboam.name"]), (&json!("7"), &json!("my own")));
+        let silent = container(
+            "/x",
+            &mark,
+            &DesiredContainer { spec: ContainerSpec { image: "i".to_owned(), ..Default::default() }, ..Default::default() },
+        );
+        assert_eq!(silent.unwrap().get("args"), None, "the image's own program runs");
+    }
+
+    #[test]
+    fn volumes_give_a_clear_error() {
+        let mark = Mark { cluster: Default::default(), epoch: 7, operation: Default::default() };
+        let volumes = vec![Volume { mount_path: "/data".to_owned(), ..Volume::default() }];
+        let spec = ContainerSpec { image: "i".to_owned(), volumes, ..ContainerSpec::default() };
+        let refused = container("/x", &mark, &DesiredContainer { spec, ..DesiredContainer::default() }).unwrap_err();
+        assert!(matches!(&refused, Error::Refused(words) if words.contains("swarm")), "{refused:?}");
+    }
+}

@@ -1,0 +1,76 @@
+//! Makes the calls of a plan.
+
+use openstack_client::{Collection, Error, Removal, neutron, nova};
+use serde_json::{Value, json};
+
+use super::{Client, body::Inputs};
+use crate::{ledger::Entry, plan::Action, role::Kind, spec::Spec};
+
+/// The most ports that a refused deletion names.
+const MAX_NAMED_PORTS: usize = 5;
+
+impl Client<'_> {
+    /// Returns the new resource's ID.
+    pub(crate) async fn create(&self, spec: Option<&Spec>, entry: &Entry, inputs: &Inputs, user_data: &str) -> Result<String, Error> {
+        let body = spec.and_then(|spec| self.body(spec, entry, inputs, user_data));
+        let (resource, rest) =
+            body.ok_or_else(|| Error::Settings("the cloud did not show an address or a port that it needs".to_owned()))?;
+        entry.role.kind().collection().create(self.session, resource, rest).await
+    }
+
+    /// Changes or deletes the existing resource `id`.
+    pub(crate) async fn change(&self, kind: Kind, id: &str, action: &Action) -> Result<(), Error> {
+        let (session, collection) = (self.session, kind.collection());
+        match action {
+            Action::Create(_) => Err(Error::Settings(format!("{id} exists already"))),
+            Action::Delete => self.delete(kind, id).await,
+            Action::Stop => match nova::stop_server(session, id).await {
+                Err(Error::Refused { status: 409, message, .. }) if message.contains("powering-off") => Ok(()),
+                stopped => stopped,
+            },
+            Action::ClearRoutes => collection.put(session, id, "", &json!({"router": {"routes": []}})).await,
+            Action::AddRules(rules) => Collection::RULES.create_all(session, rules.iter().map(|rule| self.rule(id, rule)).collect()).await,
+            Action::DeleteRule(rule) => Collection::RULES.delete(session, rule).await,
+            Action::AttachSubnet(subnet) => collection.put(session, id, "/add_router_interface", &json!({"subnet_id": subnet})).await,
+            Action::DetachSubnet(subnet) => collection.put(session, id, "/remove_router_interface", &json!({"subnet_id": subnet})).await,
+            Action::Associate(port) => collection.put(session, id, "", &json!({"floatingip": {"port_id": port}})).await,
+            Action::SetMembers { pool, subnet, members, foreign } => {
+                let members = members.iter().map(|(address, port)| json!({"address": address, "protocol_port": port, "subnet_id": subnet}));
+                let members = members.chain(foreign.iter().map(|(address, port)| json!({"address": address, "protocol_port": port})));
+                Collection::POOLS.put(session, pool, "/members", &json!({"members": members.collect::<Value>()})).await
+            }
+        }
+    }
+
+    async fn delete(&self, kind: Kind, id: &str) -> Result<(), Error> {
+        if kind == Kind::Server {
+            let Removal::Held(message) = nova::delete_server(self.session, id).await? else { return Ok(()) };
+            return Err(Error::Refused { service: kind.service().to_owned(), status: 409, message });
+        }
+        let mut result = kind.collection().delete(self.session, id).await;
+        if let Err(Error::Refused { status: 409, message, .. }) = &mut result {
+            let ports = self.blocking_ports(kind, id).await.unwrap_or_default();
+            if !ports.is_empty() {
+                message.push_str(&format!(" Ports in the way: {}.", ports.join(", ")));
+            }
+        }
+        result
+    }
+
+    /// Neutron's message does not name them.
+    async fn blocking_ports(&self, kind: Kind, id: &str) -> Result<Vec<String>, Error> {
+        let ports = match kind {
+            Kind::SecurityGroup => neutron::ports_of_security_group(self.session, id).await?,
+            Kind::Network => neutron::ports_of_network(self.session, id).await?,
+            Kind::Subnet => match Collection::SUBNETS.show(self.session, id, "").await?.unwrap_or_default()["network_id"].as_str() {
+                Some(network) => neutron::ports_of_network(self.session, network).await?,
+                None => Vec::new(),
+            },
+            _ => Vec::new(),
+        };
+        // Neutron deletes its DHCP and metadata ports by itself.
+        let blocking = ports.into_iter().filter(|port| !["network:dhcp", "network:distributed"].contains(&port.device_owner.as_str()));
+        let describe = |port: neutron::Port| if port.name.is_empty() { port.id } else { format!("{} ({})", port.id, port.name) };
+        Ok(blocking.take(MAX_NAMED_PORTS).map(describe).collect())
+    }
+}

@@ -1,0 +1,120 @@
+//! The bodies of create requests.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
+
+use super::{CLUSTER_KEY, Client, MARK_KEY};
+use crate::{
+    ledger::Entry,
+    observation::{Permission, Remote, Resource},
+    role::Role,
+    spec::{Balancer, Network, Spec},
+};
+
+/// The listener's idle timeout. Octavia's default of 50 s cuts quiet watches and logs.
+const IDLE_MS: u32 = 3_600_000;
+
+/// The resources of a role's prerequisites.
+pub(crate) type Inputs = BTreeMap<Role, Resource>;
+
+/// Some services reject null for an optional field.
+fn without_nulls(mut json: Value) -> Value {
+    if let Some(fields) = json.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+    }
+    json
+}
+
+impl Client<'_> {
+    /// Returns the resource and the rest of the body; `None` if the spec or the inputs lack a part.
+    pub(super) fn body(&self, spec: &Spec, entry: &Entry, inputs: &Inputs, user_data: &str) -> Option<(Value, Value)> {
+        let (mark, role) = (entry.mark(self.cluster), &entry.role);
+        let id = |role: &Role| inputs.get(role).map(|resource| resource.id.as_str());
+        let node = role.node().and_then(|id| spec.nodes.get(id));
+        let name = self.name(role);
+        let metadata = json!({CLUSTER_KEY: self.cluster, MARK_KEY: mark});
+        let mut rest = json!({});
+        let resource = match role {
+            Role::Network | Role::SecurityGroup(_) => json!({"name": name, "description": mark}),
+            Role::Subnet => {
+                let Network::Own { cidr, nameservers } = &spec.network else { return None };
+                json!({
+                    "name": name, "description": mark, "network_id": id(&Role::Network)?, "ip_version": 4, "cidr": cidr,
+                    "dns_nameservers": nameservers,
+                })
+            }
+            Role::Router => json!({"name": name, "description": mark, "external_gateway_info": {"network_id": spec.external_network}}),
+            Role::ServerGroup(group) => json!({"name": mark, "policies": [spec.server_groups.get(group)?]}),
+            Role::Balancer => {
+                let (balancer, subnet) = (spec.balancer.as_ref()?, inputs.get(&Role::Subnet)?);
+                json!({
+                    "name": name, "description": mark, "tags": [self.tag()], "vip_subnet_id": subnet.id, "provider": balancer.provider,
+                    "listeners": [listener(balancer, &name, subnet.address.as_ref()?)], "vip_address": spec.balancer_address,
+                })
+            }
+            Role::BalancerAddress | Role::Address(_) => {
+                let port = inputs.values().find_map(|resource| resource.port.as_ref())?;
+                json!({"description": mark, "floating_network_id": spec.external_network, "port_id": port})
+            }
+            Role::Port(_) => json!({
+                "name": name, "description": mark, "network_id": id(&Role::Network)?, "fixed_ips": [{"subnet_id": id(&Role::Subnet)?}],
+                "security_groups": [id(&Role::SecurityGroup(node?.tier))?], "binding:vnic_type": node?.bare_metal.then_some("baremetal"),
+                // A cloud without that extension rejects the field, and does not show it either.
+                "port_security_enabled": inputs.get(&Role::Network)?.lacks_port_security.then_some(true),
+            }),
+            Role::BootVolume(_) | Role::DataVolume(_) => {
+                let (volume, image) = (spec.volume(role)?, matches!(role, Role::BootVolume(_)).then_some(&node?.image));
+                json!({
+                    "name": name, "metadata": metadata, "size": volume.size_gb, "volume_type": volume.volume_type,
+                    "availability_zone": volume.zone, "imageRef": image,
+                })
+            }
+            Role::Server(node_id) => {
+                if let Some(group) = id(&Role::ServerGroup(node_id.group.clone())) {
+                    rest["os:scheduler_hints"] = json!({"group": group});
+                }
+                let mut server = node?.server(id(&Role::BootVolume(node_id.clone())), id(&Role::DataVolume(node_id.clone())));
+                server["networks"] = json!([{"port": id(&Role::Port(node_id.clone()))?}]);
+                server["user_data"] = STANDARD.encode(user_data).into();
+                (server["metadata"], server["tags"]) = (metadata, json!([self.tag()]));
+                server
+            }
+        };
+        Some((without_nulls(resource), rest))
+    }
+
+    /// Names are only for people. A node group's name may be too long for one, or have characters that the cloud's database lacks.
+    pub(super) fn name(&self, role: &Role) -> String {
+        let role = role.to_string();
+        let words = role.split(|char: char| !char.is_ascii_alphanumeric()).filter(|word| !["", "of", "the"].contains(word));
+        format!("jeroboam-{}-{:.100}", self.cluster, words.collect::<Vec<_>>().join("-"))
+    }
+
+    pub(super) fn rule(&self, group: &str, Permission { protocol, ports, remote }: &Permission) -> Value {
+        let (cidr, remote_group) = match remote {
+            Remote::Cidr(cidr) => (Some(cidr), None),
+            Remote::Group(group) => (None, Some(group)),
+        };
+        without_nulls(json!({
+            "security_group_id": group, "description": self.tag(), "direction": "ingress", "protocol": protocol,
+            "ethertype": if cidr.is_some_and(|cidr| cidr.contains(':')) { "IPv6" } else { "IPv4" },
+            "port_range_min": ports.map(|ports| ports.0), "port_range_max": ports.map(|ports| ports.1),
+            "remote_ip_prefix": cidr, "remote_group_id": remote_group,
+        }))
+    }
+}
+
+fn listener(balancer: &Balancer, name: &str, subnet: &String) -> Value {
+    // OVN has no allowed_cidrs, but it keeps the client's address, so the masters' security group applies.
+    let is_restricted = !balancer.allowed_cidrs.is_empty() && balancer.provider.as_deref() != Some("ovn");
+    let allowed = is_restricted.then(|| balancer.allowed_cidrs.iter().chain([subnet]).collect::<BTreeSet<_>>());
+    let monitor = balancer.monitor.then(|| json!({"type": "TCP", "delay": 5, "timeout": 5, "max_retries": 5}));
+    let pool = without_nulls(json!({"name": name, "protocol": "TCP", "lb_algorithm": balancer.algorithm, "healthmonitor": monitor}));
+    let idle_ms = (balancer.provider.as_deref() != Some("ovn")).then_some(IDLE_MS);
+    without_nulls(json!({
+        "name": name, "protocol": "TCP", "protocol_port": balancer.port, "allowed_cidrs": allowed, "default_pool": pool,
+        "timeout_client_data": idle_ms, "timeout_member_data": idle_ms,
+    }))
+}

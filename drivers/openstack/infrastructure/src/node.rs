@@ -1,0 +1,83 @@
+//! The settings of one node, and their part of the request for its server.
+//!
+//! Ledgers store a [`Node`], so a new field needs a default for the stored ones, as an `Option` has.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+/// One server with its port and volumes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Node {
+    /// The server's name, which becomes its host name.
+    pub name: String,
+    /// Selects the security group.
+    pub tier: Tier,
+    /// The image's ID.
+    pub image: String,
+    /// The flavor.
+    pub flavor: Flavor,
+    /// Nova's availability zone.
+    pub zone: Option<String>,
+    /// The volume to boot from, instead of the flavor's disk.
+    pub boot_volume: Option<Volume>,
+    /// A second disk.
+    pub data_volume: Option<Volume>,
+    /// Whether the port gets a floating IP.
+    pub floating_ip: bool,
+    /// Whether the flavor is an Ironic node's.
+    pub bare_metal: bool,
+    /// Whether its port, floating IP and data volume outlive a failed or retired server, because nothing can replace them.
+    pub is_permanent: bool,
+}
+
+impl Node {
+    /// Returns the fields of Nova's `server` that follow from the node and the IDs of its volumes. Those that are null are left out later.
+    pub(crate) fn server(&self, boot_volume: Option<&str>, data_volume: Option<&str>) -> Value {
+        json!({
+            "name": self.name, "flavorRef": self.flavor.id, "imageRef": if self.boot_volume.is_some() { "" } else { &self.image },
+            "availability_zone": self.zone, "block_device_mapping_v2": self.disks(boot_volume, data_volume),
+            "config_drive": self.bare_metal.then_some(true),
+        })
+    }
+
+    /// The volumes outlive their server, because the ledger deletes them. Nova wants the boot disk in any list, even if it is the flavor's.
+    fn disks(&self, boot: Option<&str>, data: Option<&str>) -> Option<Vec<Value>> {
+        let volume = |id, index: i8| json!({"boot_index": index, "uuid": id, "source_type": "volume", "destination_type": "volume"});
+        let local = json!({
+            "boot_index": 0, "uuid": self.image, "source_type": "image", "destination_type": "local", "delete_on_termination": true,
+        });
+        boot.or(data).map(|_| [boot.map_or(local, |id| volume(id, 0))].into_iter().chain(data.map(|id| volume(id, -1))).collect())
+    }
+}
+
+/// A flavor, with the figures that count against the quota.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Flavor {
+    /// Its ID.
+    pub id: String,
+    /// Its virtual CPUs.
+    pub cores: u64,
+    /// Its memory in MiB.
+    pub ram_mb: u64,
+}
+
+/// A Cinder volume of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Volume {
+    /// Its size in GiB.
+    pub size_gb: u64,
+    /// Its type; `None` for the cloud's default.
+    pub volume_type: Option<String>,
+    /// Cinder's availability zone.
+    pub zone: Option<String>,
+}
+
+/// The nodes that share a security group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Tier {
+    /// They are the members of the load balancer's pool.
+    Masters,
+    /// All other nodes.
+    #[default]
+    Workers,
+}

@@ -1,0 +1,79 @@
+//! Predicts the servers that an operation creates, replaces and deletes, for dry runs. Pure.
+
+use drivers_core::{DesiredCluster, Error};
+use infrastructure::spec::Node;
+use model::{
+    nodegroup::NodeGroup,
+    operation::{Kind, Operation},
+    plan::{Server, ServerChange},
+    snapshot::Snapshot,
+};
+
+use super::{
+    resolve, slots,
+    snapshot::KnownNodes,
+    state::{Boot, MASTERS, Slot, State},
+};
+
+fn server(name: String, id: Option<String>, node: &Node) -> Server {
+    let volumes = [&node.boot_volume, &node.data_volume].into_iter().flatten().map(|volume| volume.size_gb).collect();
+    let size = Some((node.flavor.cores, node.flavor.ram_mb)).filter(|(cores, _)| *cores > 0);
+    Server { name, id, flavor: node.flavor.id.clone(), size, volumes, has_floating_ip: node.floating_ip }
+}
+
+/// `desired` is the state that the operation aims at, and `image` that of an upgrade.
+pub(super) fn servers(
+    (desired, image): (&DesiredCluster, &str),
+    operation: &Operation,
+    snapshot: Option<&Snapshot>,
+    state: &State,
+) -> Result<Vec<ServerChange>, Error> {
+    let (kind, known) = (operation.kind(), snapshot.map(KnownNodes::in_snapshot).transpose()?);
+    let named = Vec::from_iter(operation.roll.iter().flat_map(|roll| roll.resume()).map(|node| node.external_id));
+    let leaves = |slot: &Slot| match &known {
+        Some(known) => slot.is_master() || known.lacks(slot),
+        None => slot.is_among(&named) && (kind != Kind::ClusterUpgrade || slot.machine.image != image),
+    };
+    let mut changes = Vec::new();
+    for group in &desired.groups {
+        let prefix = slots::prefix(group);
+        let (failed, own): (Vec<_>, Vec<_>) = state.of_group(&prefix).partition(|slot| slot.has_failed() && !slot.is_master());
+        let (mut leaving, mut staying): (Vec<_>, Vec<_>) = own.into_iter().partition(|slot| leaves(slot));
+        leaving.sort_by_key(|slot| named.iter().position(|id| *id == slot.external_id()));
+        if (kind.leads() || kind == Kind::ClusterChange) && prefix != MASTERS {
+            staying.sort_by_key(|slot| slot.boot != Boot::Up);
+            leaving.extend(staying.split_off(slots::size(group).min(staying.len())));
+        }
+        let grows = kind != Kind::ClusterUpgrade || !leaving.is_empty();
+        let missing = if grows { slots::size(group).saturating_sub(staying.len()) } else { 0 };
+        changes.extend(of_group(desired, group, state, leaving.into_iter().chain(failed), missing)?);
+    }
+    Ok(changes)
+}
+
+/// Pairs the nodes that leave a group with the `missing` ones. A master's successor has its name.
+fn of_group<'a>(
+    desired: &DesiredCluster,
+    group: &NodeGroup,
+    state: &State,
+    mut leaving: impl Iterator<Item = &'a Slot>,
+    missing: usize,
+) -> Result<Vec<ServerChange>, Error> {
+    let (prefix, mut node) = (slots::prefix(group), resolve::draft(&[], desired, group, "")?.node);
+    node.flavor =
+        state.slots.values().map(|slot| &slot.machine.node.flavor).find(|known| known.id == node.flavor.id).unwrap_or(&node.flavor).clone();
+    let mut indexes = state.head.next_index.get(&prefix).copied().unwrap_or_default()..;
+    let change = |old: Option<&Slot>, name: Option<String>| ServerChange {
+        group: group.name.clone(),
+        old: old.map(|slot| server(slot.name(), slot.server.clone(), &slot.machine.node)),
+        new: name.map(|name| server(name, None, &node)),
+    };
+    let mut changes = Vec::new();
+    for _ in 0..missing {
+        let old = leaving.next();
+        let name = old.filter(|slot| slot.is_master()).map_or_else(|| slots::name(&prefix, indexes.next().unwrap_or_default()), Slot::name);
+        changes.push(change(old, Some(name)));
+    }
+    changes.extend(leaving.map(|old| change(Some(old), None)));
+    Ok(changes)
+}

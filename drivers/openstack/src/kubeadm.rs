@@ -1,0 +1,119 @@
+//! Renders kubeadm's configuration for one node, as JSON documents.
+
+use drivers_cloud::node_labels;
+use drivers_core::Error;
+use labels::Flag;
+use model::nodegroup::NodeGroup;
+use serde_json::{Value, json};
+
+use super::state::{Config, Slot};
+
+pub(super) const DEFAULT_REGISTRY: &str = "registry.k8s.io";
+const API_VERSION: &str = "kubeadm.k8s.io/v1beta4";
+/// The flavor is the user's choice, and the successor of an only master finds its etcd data on its volume.
+const IGNORED_CHECKS: [&str; 4] = ["NumCPU", "Mem", "DirAvailable--var-lib-etcd", "FileAvailable--etc-kubernetes-pki-ca.crt"];
+
+/// The inputs of one node's configuration.
+pub(super) struct Configuration<'a> {
+    pub cluster: &'a str,
+    pub config: &'a Config,
+    pub slot: &'a Slot,
+    pub group: Option<&'a NodeGroup>,
+    /// The fixed address of the API.
+    pub endpoint: &'a str,
+    /// The API's floating IP.
+    pub public_endpoint: Option<&'a str>,
+    pub version: &'a str,
+    pub systemd_cgroups: bool,
+}
+
+fn arguments(flags: &[Flag], further: &[(&str, &str)]) -> Value {
+    let flags = flags.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    flags
+        .chain(further.iter().copied().filter(|(_, value)| !value.is_empty()))
+        .map(|(name, value)| json!({"name": name, "value": value}))
+        .collect()
+}
+
+fn documents(documents: &[Value]) -> String {
+    documents.iter().map(|document| format!("---\n{document}\n")).collect()
+}
+
+impl Configuration<'_> {
+    /// For `kubeadm join`. The boot script writes the kubeconfig, which has the CA, so discovery needs no signature by a token.
+    pub(super) fn join(&self) -> Result<String, Error> {
+        let mut join = self.node("JoinConfiguration")?;
+        join["discovery"] = json!({"file": {"kubeConfigPath": "/etc/jeroboam/discovery.conf"}});
+        if self.slot.is_master() {
+            join["controlPlane"] = json!({"localAPIEndpoint": self.local_endpoint()});
+        }
+        Ok(documents(&[join]))
+    }
+
+    /// For `kubeadm init` and its phases. The configuration that masters share lacks the names in this one's certificate.
+    pub(super) fn init(&self, is_shared: bool) -> Result<String, Error> {
+        Ok(documents(&self.init_documents(is_shared)?))
+    }
+
+    /// Makes kubeadm pull an image of etcd that has `etcdutl`.
+    pub(super) fn restore(&self) -> Result<String, Error> {
+        let [init, mut cluster, kubelet] = self.init_documents(true)?;
+        cluster["etcd"] = json!({"local": {"imageTag": super::restorable::TAG}});
+        Ok(documents(&[init, cluster, kubelet]))
+    }
+
+    fn init_documents(&self, is_shared: bool) -> Result<[Value; 3], Error> {
+        let mut init = self.node("InitConfiguration")?;
+        // kubeadm always creates a token, which no node uses.
+        (init["localAPIEndpoint"], init["bootstrapTokens"]) = (self.local_endpoint(), json!([{"ttl": "1m"}]));
+        let options = &self.config.options;
+        let api_server = [&self.config.api_server.flags[..], &options.api_server].concat();
+        let mut cluster = json!({
+            "apiVersion": API_VERSION, "kind": "ClusterConfiguration", "clusterName": self.cluster, "kubernetesVersion": self.version,
+            "controlPlaneEndpoint": format!("{}:{}", self.endpoint, self.config.api_port),
+            "imageRepository": if options.registry.is_empty() { DEFAULT_REGISTRY } else { &options.registry },
+            "encryptionAlgorithm": "ECDSA-P256", "networking": {"podSubnet": options.pods, "serviceSubnet": options.services},
+            "apiServer": {"extraArgs": arguments(&api_server, &[("profiling", "false")])},
+            "controllerManager": {
+                "extraArgs": arguments(&options.controller_manager, &[("cluster-signing-cert-file", "/etc/kubernetes/pki/signer.crt")]),
+            },
+            "scheduler": {"extraArgs": arguments(&options.scheduler, &[])},
+        });
+        self.config.api_server.mount(&mut cluster["apiServer"]);
+        if !is_shared {
+            let public = [self.public_endpoint, self.slot.addresses.floating.as_deref()].into_iter().flatten();
+            cluster["apiServer"]["certSANs"] = ["127.0.0.1", "localhost"].into_iter().chain(public).collect();
+        }
+        let kubelet = json!({
+            "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", "failSwapOn": false,
+            "cgroupDriver": if self.systemd_cgroups { "systemd" } else { "cgroupfs" },
+        });
+        Ok([init, cluster, kubelet])
+    }
+
+    fn local_endpoint(&self) -> Value {
+        json!({"advertiseAddress": self.slot.addresses.fixed, "bindPort": self.config.api_port})
+    }
+
+    fn node(&self, kind: &str) -> Result<Value, Error> {
+        let group = self.group.filter(|_| !self.slot.is_master());
+        let [labels, taints] = match (self.slot.machine.registration.clone(), group) {
+            (None, Some(group)) => [node_labels::labels(group)?, node_labels::taints(group)?],
+            (recorded, _) => recorded.unwrap_or_default(),
+        };
+        let provider_id = format!("openstack:///{}", self.slot.server.as_deref().unwrap_or_default());
+        let own = [
+            ("node-labels", labels.as_str()),
+            ("register-with-taints", taints.as_str()),
+            ("node-ip", self.slot.addresses.fixed.as_deref().unwrap_or_default()),
+            ("provider-id", &provider_id),
+        ];
+        let registration = json!({
+            "name": self.slot.name(), "criSocket": "unix:///run/containerd/containerd.sock", "ignorePreflightErrors": IGNORED_CHECKS,
+            "kubeletExtraArgs": arguments(&self.config.options.kubelet, &own),
+        });
+        Ok(
+            json!({"apiVersion": API_VERSION, "kind": kind, "nodeRegistration": registration, "patches": {"directory": "/etc/kubernetes/patches"}}),
+        )
+    }
+}

@@ -1,0 +1,139 @@
+//! Loads and commits a cluster's records for its owner, and runs the passes over its cloud resources.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use drivers_core::{DesiredCluster, Error, ledger::LedgerStore};
+use infrastructure::{Change, Ledger, Reconciler, Report, Role, Spec, spec::NodeId};
+use model::{command::RowChange, id::ClusterId, ledger::digest};
+use openstack_client::Session;
+use secrets::Secret;
+
+use super::{
+    Settings,
+    caches::Caches,
+    state::{Boot, HEAD, State, Token},
+    user_data,
+};
+
+const MAX_KEPT: usize = 50;
+
+/// A cluster's records as last read or written.
+struct Stored {
+    state: State,
+    rows: BTreeMap<String, Vec<u8>>,
+    /// The revision of the row [`HEAD`].
+    revision: u64,
+    /// The tokens that this pass has issued, by the serial of their server. Only their digests are stored.
+    tokens: BTreeMap<u64, Secret>,
+}
+
+/// The access of one call to its cluster's ledger.
+pub(super) struct Owner<'a> {
+    store: &'a dyn LedgerStore,
+    settings: &'a Settings,
+    cluster: ClusterId,
+    epoch: u64,
+    stored: Mutex<Stored>,
+}
+
+/// Reads a cluster's records.
+pub(super) async fn read(desired: &DesiredCluster) -> Result<State, Error> {
+    let mut state = State::decode(&desired.ledger.store()?.rows(desired.id, "").await?)?;
+    state.synchronize();
+    Ok(state)
+}
+
+impl<'a> Owner<'a> {
+    pub(super) async fn load(desired: &'a DesiredCluster, epoch: u64, settings: &'a Settings) -> Result<Self, Error> {
+        let store = desired.ledger.store()?;
+        let rows = store.rows(desired.id, "").await?;
+        let (mut state, revision) = (State::decode(&rows)?, rows.iter().find(|row| row.name == HEAD).map_or(0, |row| row.revision));
+        let rows = state.encode()?;
+        state.synchronize();
+        Ok(Self {
+            store,
+            settings,
+            cluster: desired.id,
+            epoch,
+            stored: Mutex::new(Stored { state, rows, revision, tokens: BTreeMap::new() }),
+        })
+    }
+
+    fn stored(&self) -> MutexGuard<'_, Stored> {
+        self.stored.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn state(&self) -> State {
+        self.stored().state.clone()
+    }
+
+    /// Returns the changes that lead to `rows`.
+    pub(super) fn changes(&self, rows: &BTreeMap<String, Vec<u8>>) -> Vec<RowChange> {
+        let stored = self.stored();
+        let change =
+            |name: &String, value| RowChange { name: name.clone(), expected_revision: (name == HEAD).then_some(stored.revision), value };
+        let written = rows.iter().filter(|(name, value)| *name == HEAD || stored.rows.get(*name) != Some(*value));
+        let deleted = stored.rows.keys().filter(|name| !rows.contains_key(*name));
+        written.map(|(name, value)| change(name, Some(value.clone()))).chain(deleted.map(|name| change(name, None))).collect()
+    }
+
+    /// Writes the rows that differ, unless an earlier call's write has arrived since they were read. Returns the state as written.
+    pub(super) async fn save(&self, mut state: State, secret: Option<Secret>) -> Result<State, Error> {
+        state.synchronize();
+        let rows = state.encode()?;
+        if rows == self.stored().rows {
+            return Ok(state);
+        }
+        let revision = self.store.write(self.cluster, self.epoch, self.changes(&rows), secret).await?;
+        let mut stored = self.stored();
+        (stored.state, stored.rows, stored.revision) = (state.clone(), rows, revision);
+        Ok(state)
+    }
+
+    /// Makes one pass from the saved state. Without a spec, it deletes everything.
+    pub(super) async fn pass(&self, session: &Session, caches: &Caches, spec: Option<&Spec>) -> Result<Report, Error> {
+        let (cluster, ledger) = (self.cluster.to_string(), self.stored().state.ledger.clone());
+        let mut cache = caches.take(self.cluster, self.epoch);
+        let report = Reconciler::new(session, &cluster).pass(self, spec, &ledger, &mut cache).await?;
+        caches.put(self.cluster, self.epoch, cache, self.store.now_ms());
+        Ok(report)
+    }
+}
+
+impl infrastructure::Owner for Owner<'_> {
+    type Error = Error;
+
+    fn invalid(error: infrastructure::InvalidChange) -> Error {
+        Error::Broken(error.to_string())
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.store.now_ms()
+    }
+
+    fn user_data(&self, _: &NodeId, attempt: u64) -> String {
+        let stored = self.stored();
+        let inputs = stored.state.config.as_ref().zip(stored.tokens.get(&attempt).and_then(Secret::text));
+        inputs.map(|(config, token)| user_data::render(self.settings, config, &format!("{}.{token}", self.cluster))).unwrap_or_default()
+    }
+
+    async fn commit(&self, changes: Vec<Change>) -> Result<Ledger, Error> {
+        let (mut state, now_ms) = (self.state(), self.store.now_ms());
+        state.change(now_ms, &changes)?;
+        for change in changes {
+            if let Change::Keep(_, sentence) = &change {
+                state.head.kept.insert(0, (state.head.operation.clone(), sentence.clone()));
+                state.head.kept.truncate(MAX_KEPT);
+            }
+            let Change::Intend { serial, role: Role::Server(node), .. } = change else { continue };
+            let secret = Secret::password().map_err(|error| Error::Broken(error.to_string()))?;
+            let token = Token { node, serial, issued_ms: now_ms, claim: None, boot: Boot::Waiting, writes: 0, heartbeat: None };
+            state.tokens.insert(digest(secret.text().unwrap_or_default()), token);
+            self.stored().tokens.insert(serial, secret);
+        }
+        Ok(self.save(state, None).await?.ledger)
+    }
+}

@@ -1,0 +1,249 @@
+//! Turns a cluster's fields and labels into the definitions that the ledger stores, with IDs instead of names.
+
+use drivers_cloud::{
+    capabilities,
+    kubeadm::{self, Options},
+    node_labels,
+    resources::{self, BARE_METAL, LoadBalancer, Placement},
+    services,
+};
+use drivers_core::{DesiredCluster, Error};
+use infrastructure::spec::{Balancer, Flavor, Network, Node, Tier, Volume};
+use labels::Labels;
+use model::{
+    ledger::digest,
+    nodegroup::{DEFAULT_MASTER, NodeGroup},
+};
+use openstack_client::{Collection, Session, cinder, glance, neutron, nova};
+
+use super::{
+    NAME, Settings,
+    api_server::ApiServer,
+    definition,
+    state::{Config, Machine},
+};
+
+/// The defaults of Magnum's templates.
+const DEFAULT_API_PORT: u16 = 6443;
+const DEFAULT_FLAVOR: &str = "m1.small";
+const DEFAULT_NAMESERVER: &str = "8.8.8.8";
+const DEFAULT_EXTERNAL_NETWORK: &str = "public";
+
+/// Classifies the error of a read. A timeout leaves nothing in doubt.
+pub(super) fn failed(subject: &str) -> impl Fn(openstack_client::Error) -> Error + '_ {
+    move |error| match Error::from_openstack(&format!("failed to read {subject}"), &error) {
+        Error::Timeout(reason) => Error::Broken(reason),
+        error => error,
+    }
+}
+
+fn only<T: Clone>(kind: &str, ident: &str, ids: impl IntoIterator<Item = T>) -> Result<T, Error> {
+    match Vec::from_iter(ids).as_slice() {
+        [id] => Ok(id.clone()),
+        [] => Err(Error::Refused(format!("the {kind} {ident:?} does not exist"))),
+        _ => Err(Error::Refused(format!("more than one {kind} matches {ident:?}; name one by its ID"))),
+    }
+}
+
+pub(super) fn api_port(desired: &DesiredCluster) -> Result<u16, Error> {
+    let port = desired.template.apiserver_port.map_or(Ok(DEFAULT_API_PORT), u16::try_from);
+    port.map_err(|_| Error::Refused("apiserver_port must be at most 65535".to_owned()))
+}
+
+/// `known_key` is the creator's SSH key, if it has been read.
+pub(super) async fn config(
+    session: &Session,
+    settings: &Settings,
+    desired: &DesiredCluster,
+    known_key: Option<String>,
+) -> Result<Config, Error> {
+    let (spec, template, cloud) = (&desired.spec, &desired.template, &settings.cloud);
+    cloud.check_node_authorities(NAME).map_err(Error::Refused)?;
+    let external = template.external_network_id.as_deref().unwrap_or(DEFAULT_EXTERNAL_NETWORK);
+    let (networks, zones, network, public_key) =
+        tokio::join!(neutron::external_networks(session, external), cinder::zones(session), network(session, desired), async {
+            if known_key.is_some() { Ok(known_key) } else { public_key(session, desired).await }
+        });
+    let external_network =
+        only("external network", external, networks.map_err(failed("the external network"))?.into_iter().map(|found| found.id))?;
+    let (volume_zones, options) = (services::optional(zones).map_err(failed("Cinder's zones"))?.unwrap_or_default(), Options::of(desired)?);
+    let catalog = cloud.addons.with_external_grpc(settings.autoscaler_address.clone());
+    let addons = catalog.plan(desired, cloud, &options.pods, &volume_zones)?;
+    let (api_port, chosen, mut api_sources) =
+        (api_port(desired)?, LoadBalancer::of(&spec.labels)?, resources::allowed_cidrs(&spec.labels)?);
+    if !api_sources.is_empty() {
+        api_sources.push(cloud.api_cidr.clone());
+    }
+    let balancer = spec.master_lb_enabled.then(|| Balancer {
+        port: api_port,
+        floating_ip: chosen.floating_ip.unwrap_or(spec.floating_ip_enabled),
+        provider: chosen.provider.map(str::to_owned),
+        algorithm: chosen.algorithm.unwrap_or("ROUND_ROBIN").to_owned(),
+        monitor: chosen.monitor,
+        allowed_cidrs: api_sources.clone(),
+    });
+    Ok(Config {
+        external_network,
+        network: network?,
+        api_port,
+        api_sources,
+        balancer,
+        public_key: public_key?,
+        volume_zones,
+        region: cloud.region.clone().unwrap_or_default(),
+        proxies: [&template.http_proxy, &template.https_proxy, &template.no_proxy].map(|value| value.clone().unwrap_or_default()),
+        api_server: ApiServer::of(&spec.labels, &options.api_server)?,
+        options: options.with_addons(&addons),
+        addons,
+        needs_trust: catalog.calls_cloud(desired, cloud)?,
+        source: Some(source(desired)),
+        proven: None,
+        trial: None,
+    })
+}
+
+fn source(desired: &DesiredCluster) -> String {
+    digest(&serde_json::json!([desired.spec.labels, desired.template.image_id]).to_string())
+}
+
+/// Brings the settings that follow the labels up to date. The add-ons then come from the current catalog.
+pub(super) async fn refresh(settings: &Settings, desired: &DesiredCluster, config: &mut Config) -> Result<(), Error> {
+    let source = Some(source(desired));
+    if config.source == source {
+        return Ok(());
+    }
+    let desired = &DesiredCluster { trust: desired.ledger.store()?.trust(desired.id).await?, ..desired.clone() };
+    let (cloud, Options { pods, services, insecure_registry, .. }) = (&settings.cloud, config.options.clone());
+    let (options, catalog) = (
+        Options { pods, services, insecure_registry, ..Options::of(desired)? },
+        cloud.addons.with_external_grpc(settings.autoscaler_address.clone()),
+    );
+    let addons = catalog.plan(desired, cloud, &options.pods, &config.volume_zones)?.after(&config.addons);
+    let (api_server, needs_trust) = (ApiServer::of(&desired.spec.labels, &options.api_server)?, catalog.calls_cloud(desired, cloud)?);
+    config.proven.get_or_insert_with(|| Box::new((config.options.clone(), config.api_server.clone())));
+    *config = Config { options: options.with_addons(&addons), api_server, addons, needs_trust, source, ..config.clone() };
+    Ok(())
+}
+
+/// Whether a new cluster's API gets no floating IP.
+pub(super) fn is_private(desired: &DesiredCluster, config: &Config) -> bool {
+    !config.balancer.as_ref().map_or(desired.spec.floating_ip_enabled, |balancer| balancer.floating_ip)
+}
+
+async fn network(session: &Session, desired: &DesiredCluster) -> Result<Network, Error> {
+    if let Some(cidr) = capabilities::own_subnet(desired.subject()) {
+        let nameservers = desired.template.dns_nameserver.as_deref().unwrap_or(DEFAULT_NAMESERVER).split(',').map(str::trim);
+        return Ok(Network::Own {
+            cidr: cidr.to_string(),
+            nameservers: nameservers.filter(|server| !server.is_empty()).map(str::to_owned).collect(),
+        });
+    }
+    let (ident, wanted) = (desired.spec.fixed_network.as_deref().unwrap_or_default(), desired.spec.fixed_subnet.as_deref());
+    let network =
+        only("network", ident, neutron::networks(session, ident).await.map_err(failed("the network"))?.into_iter().map(|found| found.id))?;
+    let mut subnets = Collection::SUBNETS.list(session, &[("network_id", &network)]).await.map_err(failed("the network's subnets"))?;
+    subnets.retain(|subnet| {
+        subnet["network_id"] == network
+            && subnet["ip_version"] != 6
+            && wanted.is_none_or(|wanted| subnet["id"] == wanted || subnet["name"] == wanted)
+    });
+    match subnets.as_slice() {
+        [subnet] => Ok(Network::Existing { network, subnet: subnet["id"].as_str().unwrap_or_default().to_owned() }),
+        _ => {
+            Err(Error::Refused(format!("{} IPv4 subnets of the network {ident:?} match; set fixed_subnet to the ID of one", subnets.len())))
+        }
+    }
+}
+
+/// Key pairs belong to a user. Without the creator's token, only an impersonating trust, which an earlier release may have created, or
+/// the driver's own user can read one.
+async fn public_key(session: &Session, desired: &DesiredCluster) -> Result<Option<String>, Error> {
+    let Some(name) = &desired.spec.keypair else { return Ok(None) };
+    let as_user = desired.trust.as_ref().map(|trust| session.with_credentials(trust.credentials()));
+    let key = nova::public_key(as_user.as_ref().unwrap_or(session), name).await.map_err(failed("the key pair"))?;
+    let hint = if as_user.is_some() { "" } else { "; reading a user's key pair needs the setting keystone.trustee_domain_name" };
+    key.map(Some).ok_or_else(|| Error::Refused(format!("the key pair {name:?} was not found{hint}")))
+}
+
+/// Returns the image of a group's new nodes, outside an upgrade.
+pub(super) fn image_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -> &'a str {
+    group.image_id.as_deref().unwrap_or(&desired.template.image_id)
+}
+
+/// Makes the checks of Nova's `_validate_flavor_image`, which would come too late for a master that has been deleted.
+fn check_fit(flavor: &nova::Flavor, image: &glance::Image, node: &Node) -> Result<(), Error> {
+    let (name, disk_gb) = (&flavor.name, node.boot_volume.as_ref().map_or(flavor.disk, |volume| volume.size_gb));
+    let reasons = [
+        flavor.is_disabled.then(|| format!("the flavor {name} is disabled")),
+        image.status.as_ref().filter(|status| *status != "active").map(|status| format!("the image {} is {status}", image.id)),
+        image.min_ram.filter(|min| *min > flavor.ram).map(|min| format!("the image needs {min} MiB of memory, which {name} lacks")),
+        image.min_disk.filter(|min| (1..*min).contains(&disk_gb)).map(|min| format!("the image needs a disk of {min} GiB, not {disk_gb}")),
+    ];
+    reasons.into_iter().flatten().next().map_or(Ok(()), |reason| Err(Error::Refused(reason)))
+}
+
+/// The default groups use the cluster's labels, flavors and volume size.
+pub(super) fn labels_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -> &'a Labels {
+    if group.is_default { &desired.spec.labels } else { &group.labels }
+}
+
+pub(super) fn flavor_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -> &'a str {
+    let (spec, own) = (&desired.spec, group.flavor_id.as_deref().filter(|_| !group.is_default));
+    if group.name == DEFAULT_MASTER { spec.master_flavor_id.as_deref() } else { own.or(spec.flavor_id.as_deref()) }
+        .unwrap_or(DEFAULT_FLAVOR)
+}
+
+/// Defines a group's new nodes.
+pub(super) async fn machine(
+    session: &Session,
+    config: &Config,
+    desired: &DesiredCluster,
+    group: &NodeGroup,
+    image: &str,
+) -> Result<Machine, Error> {
+    let (mut machine, ident) = (draft(&config.volume_zones, desired, group, image)?, flavor_of(desired, group));
+    let (flavor, images) = tokio::join!(nova::any_flavor(session, ident), glance::images(session, image));
+    let missing = || Error::Refused(format!("the flavor {ident:?} of the node group {} does not exist", group.name));
+    let flavor = flavor.map_err(failed("the flavor"))?.ok_or_else(missing)?;
+    let image = only("image", image, images.map_err(failed("the image"))?)?;
+    check_fit(&flavor, &image, &machine.node)?;
+    (machine.node.flavor, machine.node.image) = (Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram }, image.id);
+    Ok(machine)
+}
+
+/// Like [`machine`], without the cloud: the flavor has no size, and it and the image may be names.
+pub(super) fn draft(volume_zones: &[String], desired: &DesiredCluster, group: &NodeGroup, image: &str) -> Result<Machine, Error> {
+    let (spec, own, is_master) = (&desired.spec, Some(group).filter(|group| !group.is_default), group.name == DEFAULT_MASTER);
+    let (labels, bare_metal) = (labels_of(desired, group), desired.template.server_type == BARE_METAL);
+    let placement = Placement::of(labels, is_master && group.node_count > 1)?;
+    let zone = placement.zone.map(str::to_owned);
+    let volume = |(size, kind): (u32, Option<&str>)| Volume {
+        size_gb: size.into(),
+        volume_type: kind.map(str::to_owned),
+        zone: zone.clone().filter(|zone| volume_zones.contains(zone)),
+    };
+    let docker_volume =
+        (resources::docker_volume(desired, own.and_then(|group| group.docker_volume_size))?, labels::DOCKER_VOLUME_TYPE.given(labels));
+    let data_volume = resources::etcd_volume(&spec.labels, bare_metal)?.filter(|_| is_master).unwrap_or(docker_volume);
+    let node = Node {
+        name: String::new(),
+        tier: if is_master { Tier::Masters } else { Tier::Workers },
+        image: image.to_owned(),
+        flavor: Flavor { id: flavor_of(desired, group).to_owned(), cores: 0, ram_mb: 0 },
+        boot_volume: placement.boot_volume_size.map(|size| volume((size, placement.boot_volume_type))),
+        data_volume: Some(data_volume).filter(|(size, _)| *size > 0).map(volume),
+        zone,
+        floating_ip: spec.floating_ip_enabled,
+        bare_metal,
+        is_permanent: false,
+    };
+    Ok(Machine {
+        group: group.name.clone(),
+        node,
+        image: image.to_owned(),
+        policy: placement.policy.map(str::to_owned),
+        kube_tag: if is_master { kubeadm::version(&spec.labels)? } else { String::new() },
+        definition: Some(definition::of(desired, group)),
+        registration: if is_master { None } else { Some([node_labels::labels(group)?, node_labels::taints(group)?]) },
+    })
+}

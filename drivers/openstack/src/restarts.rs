@@ -1,0 +1,235 @@
+//! Restarts the pods of `kube-system` and of the add-ons, because most programs read the cluster's CA only when they start.
+//!
+//! Each Deployment, DaemonSet and StatefulSet gets the operation's ID as an annotation of its pod template, so a repeated call changes
+//! nothing, and its controller replaces the pods at its own pace. The owner waits for as long as that makes progress.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use drivers_core::{DesiredCluster, Error, Mark, Progress, limit};
+use drivers_engines::kubernetes::client::Payload;
+use http::Method;
+use input::percent::encoded;
+use model::cluster_secrets::Purpose;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::{OpenStack, api::Api, members, owner::Owner, progress::summary, root_ca, state::State};
+
+const KINDS: [&str; 3] = ["daemonsets", "deployments", "statefulsets"];
+/// The wait ends after this time without progress.
+const PATIENCE_MS: u64 = 180_000;
+/// Small pages, because a tenant decides the size of the objects.
+const PAGE_SIZE: usize = 10;
+const MAX_PAGES: usize = 50;
+pub(super) const POLL: Duration = Duration::from_secs(2);
+
+/// The progress of one operation's restarts.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Restarts {
+    operation: String,
+    /// The fewest pods that were still to be replaced, and the time at which that was first seen.
+    fewest: Option<u64>,
+    progress_ms: u64,
+    /// Whether all namespaces have the CA.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_published: bool,
+    /// The workloads or the error that the last call has waited for; `None` once the wait has ended.
+    waiting: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Page {
+    metadata: Metadata,
+    items: Option<Vec<Workload>>,
+}
+
+/// Every field but the name is small, and an item without a name is an error, so a page takes little more memory than its text.
+#[derive(Deserialize)]
+struct Workload {
+    metadata: Identity,
+    spec: Spec,
+    #[serde(default)]
+    status: Status,
+}
+
+#[derive(Deserialize)]
+struct Identity {
+    name: String,
+    #[serde(default)]
+    generation: u64,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Spec {
+    replicas: Option<u32>,
+    template: Template,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Template {
+    metadata: Metadata,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Metadata {
+    r#continue: String,
+    annotations: Annotations,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Annotations {
+    #[serde(default, rename = "jeroboam.restart")]
+    operation: String,
+}
+
+/// The aliases are a DaemonSet's names.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Status {
+    observed_generation: u64,
+    #[serde(alias = "desiredNumberScheduled")]
+    replicas: u32,
+    #[serde(alias = "updatedNumberScheduled")]
+    updated_replicas: u32,
+    #[serde(alias = "numberAvailable")]
+    available_replicas: u32,
+}
+
+impl Workload {
+    /// Counts the pods that are old or not yet available.
+    fn remaining(&self, is_patched: bool) -> u64 {
+        let status = &self.status;
+        let all = status.replicas.max(self.spec.replicas.unwrap_or_default());
+        let is_observed = is_patched && status.observed_generation >= self.metadata.generation;
+        all.saturating_sub(if is_observed { status.updated_replicas.min(status.available_replicas) } else { 0 }).into()
+    }
+}
+
+/// Returns `kube-system` and the namespaces in the add-ons' manifest, those of an operator's workloads included.
+fn namespaces(manifest: &str) -> Vec<&str> {
+    let named = manifest.lines().filter_map(|line| line.strip_prefix("addon ")).flat_map(|line| line.split(' ').skip(1).take(2));
+    // kube-proxy comes first, because the others' changes may need a webhook.
+    ["kube-system"].into_iter().chain(BTreeSet::from_iter(named.filter(|namespace| !["-", "kube-system"].contains(namespace)))).collect()
+}
+
+async fn list(api: &Api<'_>, path: &str) -> Result<Vec<Workload>, Error> {
+    let (mut workloads, mut position) = (Vec::new(), String::new());
+    for _ in 0..MAX_PAGES {
+        let bytes = api.client.bytes(Method::GET, &format!("{path}?limit={PAGE_SIZE}&continue={position}"), &Payload::Nothing).await?;
+        let page: Page = serde_json::from_slice(&bytes).map_err(|error| Error::Broken(format!("invalid response to {path}: {error}")))?;
+        let items = page.items.unwrap_or_default();
+        let is_large = |item: &Workload| item.metadata.name.len().max(item.spec.template.metadata.annotations.operation.len()) > 253;
+        if workloads.len() + items.len() > PAGE_SIZE * MAX_PAGES || items.iter().any(is_large) {
+            break;
+        }
+        workloads.extend(items);
+        if page.metadata.r#continue.is_empty() {
+            return Ok(workloads);
+        }
+        position = encoded(&page.metadata.r#continue).to_string();
+    }
+    Err(Error::Refused(format!("{path} has more than {} objects, or overlong names", PAGE_SIZE * MAX_PAGES)))
+}
+
+/// Annotates the workloads that lack the annotation, and returns those that are not done, each with its remaining pods. A namespace
+/// that lacks `ca` counts as one pod.
+async fn pass(api: &Api<'_>, manifest: &str, restarts: &mut Restarts, ca: Option<&str>) -> Result<Vec<(String, u64)>, Error> {
+    let operation = restarts.operation.as_str();
+    let patch =
+        Payload::Merge(json!({"spec": {"template": {"metadata": {"annotations": Annotations { operation: operation.to_owned() }}}}}));
+    let mut remaining = Vec::new();
+    if let Some(ca) = ca.filter(|_| !restarts.is_published) {
+        remaining.extend(root_ca::retry_everywhere(api, ca).await.into_iter().map(|name| (format!("the CA in {name}"), 1)));
+        restarts.is_published = remaining.is_empty();
+    }
+    for namespace in namespaces(manifest) {
+        if let Some(ca) = ca.filter(|_| !restarts.is_published) {
+            root_ca::require(api, namespace, ca).await?;
+        }
+        for kind in KINDS {
+            let path = format!("/apis/apps/v1/namespaces/{namespace}/{kind}");
+            for workload in list(api, &path).await? {
+                let (name, is_patched) = (&workload.metadata.name, workload.spec.template.metadata.annotations.operation == operation);
+                if !is_patched {
+                    api.send(Method::PATCH, &format!("{path}/{}", encoded(name)), &patch).await?;
+                }
+                remaining.push((format!("{namespace}/{name}"), workload.remaining(is_patched)));
+            }
+        }
+    }
+    remaining.retain(|(_, pods)| *pods > 0);
+    Ok(remaining)
+}
+
+impl State {
+    /// Makes one pass, once new pods would get `ca`. Returns whether the wait has ended, and fails if the restarts cannot be requested.
+    pub(super) async fn restart_pods(&mut self, api: &Api<'_>, operation: &str, ca: Option<&str>, now_ms: u64) -> Result<bool, Error> {
+        let mut restarts = match self.head.restarts.clone().filter(|restarts| restarts.operation == operation) {
+            Some(Restarts { waiting: None, .. }) => return Ok(true),
+            Some(restarts) => restarts,
+            None => Restarts { operation: operation.to_owned(), progress_ms: now_ms, ..Restarts::default() },
+        };
+        let passed = tokio::time::timeout(limit::CHANGE, pass(api, &self.require_config()?.addons.manifest, &mut restarts, ca)).await;
+        let passed =
+            passed.map_or_else(|_| Err("timed out".to_owned()), |passed| passed.map_err(|error| format!("{:.300}", error.to_string())));
+        let pods = passed.as_ref().ok().map(|remaining| remaining.iter().map(|(_, pods)| pods).sum::<u64>());
+        if pods.is_some_and(|pods| restarts.fewest.is_none_or(|fewest| pods < fewest)) {
+            (restarts.fewest, restarts.progress_ms) = (pods, now_ms);
+        }
+        let is_stalled = now_ms.saturating_sub(restarts.progress_ms) >= PATIENCE_MS;
+        restarts.waiting = match passed.map(|remaining| summary(remaining.into_iter().map(|(name, _)| name), ", ")) {
+            Err(error) if is_stalled => return Err(Error::Refused(format!("failed to restart the system pods and add-ons: {error}"))),
+            Ok(names) if names.is_empty() => None,
+            // A workload that was broken before must not block the operation. Its controller goes on trying.
+            Ok(names) if is_stalled => {
+                tracing::warn!(cluster = %api.desired.id, workloads = names, "no longer waiting for pods to restart");
+                None
+            }
+            Ok(waiting) | Err(waiting) => Some(waiting),
+        };
+        Ok(self.head.restarts.insert(restarts).waiting.is_none())
+    }
+
+    /// Makes one pass after a restore. The inner result is that of [`Self::restart_pods`].
+    pub(super) async fn restart_restored_pods(&mut self, api: &Api<'_>, operation: &str) -> Result<Result<bool, Error>, Error> {
+        let (authority, store) = (api.desired.authorities.open(Purpose::Cluster).await?, api.desired.ledger.store()?);
+        // Each master has its own renewed certificate of an expired CA.
+        let ca = (!authority.has_expired(store.wall_ms())).then(|| authority.certificate_pem());
+        let restarted = self.restart_pods(api, operation, ca, store.now_ms()).await;
+        self.head.restore.iter_mut().for_each(|restore| restore.is_unfinished &= matches!(restarted, Ok(false)));
+        Ok(restarted)
+    }
+
+    /// Describes the restarts that an operation is waiting for.
+    pub(super) fn awaited_restarts(&self, operation: &str) -> Option<String> {
+        let restarts = self.head.restarts.as_ref().filter(|restarts| restarts.operation == operation)?;
+        Some(format!("waiting for pods to restart: {}", restarts.waiting.as_ref()?))
+    }
+}
+
+impl OpenStack {
+    /// Makes one call of the last part of a restore. The snapshot's pods may have started with the CA of its time.
+    pub(super) async fn restart_restored_pods(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        let owner = Owner::load(cluster, mark.epoch, &self.settings).await?;
+        let mut state = owner.state();
+        let api = Api::new(&self.settings, cluster, &state).await?;
+        let restarted = state.restart_restored_pods(&api, &mark.operation.to_string()).await?;
+        let has_rotated = owner.save(state, None).await?.head.rotation.is_some();
+        match restarted {
+            Ok(false) => return Ok(Progress::Working { poll_after: POLL }),
+            Ok(true) => {}
+            Err(error) if has_rotated => {
+                return Err(Error::Refused(format!("the snapshot is restored, but {error}; restart them with kubectl rollout restart")));
+            }
+            Err(error) => tracing::warn!(cluster = %cluster.id, %error, "restored pods keep running; the CA has never changed"),
+        }
+        if let Err(error) = members::publish(&self.settings, &api).await {
+            tracing::warn!(cluster = %cluster.id, %error, "failed to publish api_url in a restored cluster; will retry");
+        }
+        Ok(Progress::Done(()))
+    }
+}

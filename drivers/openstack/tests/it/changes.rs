@@ -1,0 +1,170 @@
+//! Changes and restores on the fake cloud, each compared with its plan. Calls to etcd need a real cluster, and are the campaign's.
+
+use std::collections::BTreeMap;
+
+use drivers_core::{DesiredCluster, NodeEdit};
+use drivers_openstack::OpenStackCapabilities;
+use model::{
+    cluster::Cluster,
+    driver::Capabilities as _,
+    operation::{Kind, Machine, Operation, Rollout},
+    plan::Records,
+    snapshot::{Contents, Snapshot},
+};
+use serde_json::json;
+
+use super::world::{World, group, setting};
+
+fn with_records<T>(desired: &DesiredCluster, work: impl FnOnce(Records<'_>) -> T) -> T {
+    let cluster = Cluster { coe: desired.coe.clone(), wanted: desired.spec.clone(), ..Cluster::default() };
+    work(Records { cluster: &cluster, template: &desired.template, groups: &desired.groups })
+}
+
+fn label(desired: &mut DesiredCluster, name: &str, value: &str) {
+    desired.spec.labels.insert(name.to_owned(), value.to_owned());
+}
+
+impl World {
+    fn outdated(&self, after: &DesiredCluster) -> Result<Vec<Machine>, String> {
+        with_records(&self.desired, |before| with_records(after, |after| OpenStackCapabilities.outdated(before, after, &self.rows())))
+    }
+
+    /// The names of the nodes that `edit` would replace or remove, or the refusal.
+    fn affected(&self, edit: impl FnOnce(&mut DesiredCluster)) -> String {
+        let mut after = self.desired.clone();
+        edit(&mut after);
+        self.outdated(&after).map_or_else(|error| error, |nodes| Vec::from_iter(nodes.into_iter().map(|node| node.name)).join(" "))
+    }
+
+    /// Returns the names of the nodes that an operation would delete, and of those that it would create.
+    fn plan(&self, operation: &Operation, snapshot: Option<&Snapshot>) -> [Vec<String>; 2] {
+        let plan =
+            with_records(&self.desired, |after| OpenStackCapabilities.plan(after, operation, snapshot, &self.rows())).unwrap().unwrap();
+        let mut names = [plan.iter().filter_map(|change| Some(change.old.clone()?.name)).collect(), Vec::new()];
+        names[1].extend(plan.into_iter().filter_map(|change| Some(change.new?.name)));
+        names.iter_mut().for_each(|names: &mut Vec<String>| names.sort());
+        names
+    }
+
+    async fn difference(&self, before: &BTreeMap<String, String>) -> [Vec<String>; 2] {
+        let after = self.nodes().await;
+        let only_in = |one: &BTreeMap<String, String>, other: &BTreeMap<String, String>| {
+            let mut names =
+                Vec::from_iter(one.iter().filter(|(name, id)| other.get(*name) != Some(id)).map(|(name, _)| name.replace('!', "")));
+            names.sort();
+            names
+        };
+        [only_in(before, &after), only_in(&after, before)]
+    }
+
+    /// Makes a change as the conductor does, and checks its plan. After a failure, the spec is the earlier one.
+    async fn change(&mut self, edit: impl FnOnce(&mut DesiredCluster)) -> Result<(), String> {
+        let (stored, before, mut after) = (self.desired.clone(), self.nodes().await, self.desired.clone());
+        edit(&mut after);
+        let nodes = self.outdated(&after)?;
+        self.desired = after;
+        let roll = Some(Rollout::new(1, nodes.clone()));
+        let plan = self.plan(&Operation { kind: Kind::ClusterChange.into(), roll, ..Operation::default() }, None);
+        for batch in nodes.into_iter().map(|node| [node.external_id]) {
+            let mut result =
+                self.run(async |driver, mark, desired| driver.edit_nodes(mark, desired, NodeEdit::AddSuccessors(&batch)).await).await;
+            if result.is_ok() {
+                result = self.run(async |driver, mark, desired| driver.edit_nodes(mark, desired, NodeEdit::Retire(&batch)).await).await;
+            }
+            result.inspect_err(|_| self.desired = stored.clone())?;
+        }
+        self.update().await?;
+        assert_eq!(self.difference(&before).await, plan);
+        assert_eq!(self.outdated(&self.desired.clone()), Ok(Vec::new()));
+        Ok(())
+    }
+}
+
+async fn created(masters: u32, workers: u32) -> World {
+    let mut world = World::new(masters, workers).await;
+    world.desired.spec.master_lb_enabled = true;
+    world.backend.cloud(|cloud| cloud.resources.add("flavors", json!({"name": "large", "disk": 5})));
+    world.create().await.unwrap();
+    world
+}
+
+#[tokio::test]
+async fn a_setting_replaces_exactly_the_nodes_that_boot_with_it() {
+    let mut world = created(3, 1).await;
+    world.desired.groups.push(group(3, "pool", 1));
+    world.update().await.unwrap();
+    let (masters, pool) = ("master-000000 master-000001 master-000002", "minion-3-000000");
+    for (name, value, nodes) in [
+        ("kubelet_options", "--v=2", format!("{masters} minion-000000 {pool}")),
+        ("boot_volume_size", "5", format!("{masters} minion-000000")),
+        ("audit_log_enabled", "true", masters.to_owned()),
+        ("metrics_server_enabled", "true", String::new()),
+        ("cloud_provider_enabled", "false", String::new()),
+        ("maintenance_window", "02:00-04:00", String::new()),
+    ] {
+        assert_eq!(world.affected(|after| label(after, name, value)), nodes, "{name}");
+    }
+    assert_eq!(world.affected(|after| after.groups[2].image_id = Some("next".to_owned())), pool);
+    for (name, value, refusal) in [
+        ("cloud_provider_enabled", "true", "cannot be changed"),
+        ("service_cluster_ip_range", "10.9.0.0/16", "cannot be changed"),
+        ("kubecontroller_options", "--node-cidr-mask-size=25", "cannot be changed"),
+        ("kube_tag", "v1.34.3", "upgrade the cluster"),
+        ("maintenance_window", "at night", "must be"),
+        ("etcd_snapshot_interval", "1", "must be"),
+        ("kubelet_options", "v", "must be"),
+    ] {
+        assert!(world.affected(|after| label(after, name, value)).contains(refusal), "{name}");
+    }
+    assert_eq!(world.affected(|after| after.groups[0].node_count = 1), "master-000002 master-000001");
+    let both = world.affected(|after| (after.groups[0].node_count, after.spec.master_flavor_id) = (5, Some("large".to_owned())));
+    assert!(both.contains("two changes"), "{both}");
+
+    world.change(|after| label(after, "kubelet_options", "--v=7")).await.unwrap();
+    world.change(|after| drop(after.groups[2].node_labels.insert("tier".to_owned(), "web".to_owned()))).await.unwrap();
+    assert!(world.scripts.last().is_some_and(|script| script.contains("tier=web") && script.contains(r#"{"name":"v","value":"7"}"#)));
+    world.delete().await;
+}
+
+#[tokio::test]
+async fn a_failed_change_costs_no_running_node_and_is_undone_by_the_stored_spec() {
+    let mut world = created(1, 3).await;
+    world.broken = vec!["minion-4"];
+    assert!(world.change(|after| after.spec.flavor_id = Some("large".to_owned())).await.unwrap_err().contains("no kubelet"));
+    assert_eq!(world.names().await, "!minion-000004 master-000000 minion-000001 minion-000002 minion-000003");
+    assert_eq!(world.affected(|_| {}), "minion-000003");
+    world.change(|_| {}).await.unwrap();
+    assert_eq!(world.names().await, "master-000000 minion-000001 minion-000002 minion-000005");
+
+    assert!(world.affected(|after| after.spec.master_flavor_id = Some("large".to_owned())).contains("without losing the cluster's state"));
+    world.change(|after| after.groups[0].node_count = 3).await.unwrap();
+    world.change(|after| after.spec.master_flavor_id = Some("large".to_owned())).await.unwrap();
+    assert_eq!(setting(world.scripts.last().unwrap(), "START"), "join");
+}
+
+#[tokio::test]
+async fn a_restore_starts_one_master_from_the_snapshot_and_replaces_the_workers_that_it_lacks() {
+    let mut world = created(3, 2).await;
+    let contents = Contents { nodes: json!({"master": 3, "minion": 1}).to_string().into_bytes(), ..Contents::default() };
+    let (snapshot, before) = (Snapshot { attempts: 1, contents: Some(contents.clone()), ..Snapshot::default() }, world.nodes().await);
+    let (address, plan) = (world.driver.look(&world.desired).await.unwrap().unwrap().api_address, {
+        world.plan(&Operation { kind: Kind::ClusterRestore.into(), ..Operation::default() }, Some(&snapshot))
+    });
+    let unreadable = Snapshot { contents: Some(Contents { parts: 1, ..contents }), ..snapshot.clone() };
+    world.run(async |driver, mark, desired| driver.snapshots().unwrap().restore(mark, desired, &unreadable).await).await.unwrap_err();
+    assert_eq!(world.nodes().await, before);
+
+    (world.scripts, world.broken) = (Vec::new(), vec!["master-0"]);
+    world.run(async |driver, mark, desired| driver.snapshots().unwrap().restore(mark, desired, &snapshot).await).await.unwrap_err();
+    assert_eq!((&world.nodes().await["minion-000001"], world.scripts.len()), (&before["minion-000001"], 1), "a failure costs no worker");
+    (world.scripts, world.broken) = (Vec::new(), Vec::new());
+    world.run(async |driver, mark, desired| driver.snapshots().unwrap().restore(mark, desired, &snapshot).await).await.unwrap();
+    assert_eq!(world.difference(&before).await, plan);
+    let starts = Vec::from_iter(world.scripts.iter().map(|script| setting(script, "START")));
+    assert_eq!(
+        (starts, world.nodes().await["minion-000000"].clone()),
+        (vec!["snapshot", "join", "join", "join"], before["minion-000000"].clone())
+    );
+    assert_eq!(world.driver.look(&world.desired).await.unwrap().unwrap().api_address, address);
+    world.delete().await;
+}

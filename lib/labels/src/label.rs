@@ -1,0 +1,158 @@
+//! The parts of a label's declaration, and the reading of its value.
+
+use std::{collections::BTreeMap, fmt};
+
+use derive_more::Display;
+use model::{
+    defaults,
+    driver::Subject,
+    network::{self, Cidr},
+};
+
+use crate::kind::Kind;
+
+/// The labels of a cluster, template or node group.
+pub type Labels = BTreeMap<String, String>;
+
+/// Returns a label's text. An empty one counts as not set, because forms send those.
+pub fn get<'a>(labels: &'a Labels, name: &str) -> Option<&'a str> {
+    labels.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+}
+
+/// The message for a label's invalid value.
+#[derive(Debug, Display)]
+pub struct Invalid(String);
+
+/// The declaration of a label.
+#[derive(Clone, Copy, Debug)]
+pub struct Label {
+    /// Its key.
+    pub name: &'static str,
+    /// Its effect, for users.
+    pub summary: &'static str,
+    /// Its valid values.
+    pub kind: Kind,
+    /// Its value if it is not set.
+    pub default: Option<&'static str>,
+    /// The drivers that honour it.
+    pub drivers: Drivers,
+    /// A further requirement for it to have an effect.
+    pub condition: Option<Condition>,
+    /// The result of changing it in a running cluster.
+    pub change: Change,
+    /// Whether a node group can have another value than its cluster.
+    pub is_per_group: bool,
+    /// Whether the API validates it for all drivers, and in templates. Otherwise the drivers that honour it do.
+    pub is_always_checked: bool,
+    /// The response where it has no effect.
+    pub if_ignored: IfIgnored,
+}
+
+/// A requirement in words, and its test.
+pub type Condition = (&'static str, fn(Subject<'_>) -> bool);
+
+/// A set of drivers and COEs.
+#[derive(Clone, Copy, Debug, Display)]
+#[expect(missing_docs, reason = "each variant has its text")]
+pub enum Drivers {
+    #[display("all drivers")]
+    All,
+    #[display("`openstack`, `heat`; `local` for `swarm-mode` and `kubernetes`")]
+    WithNodes,
+    #[display("`openstack`, `heat`")]
+    Cloud,
+    #[display("`openstack`, `heat` for `kubernetes`")]
+    CloudKubernetes,
+    #[display("`openstack`")]
+    OpenStack,
+    #[display("`attach`, `marathon`")]
+    External,
+}
+
+impl Drivers {
+    pub(crate) fn include(self, driver: &str, coe: &str) -> bool {
+        matches!(
+            (self, driver, coe),
+            (Self::All, ..)
+                | (Self::WithNodes, "local", "swarm-mode" | "kubernetes")
+                | (Self::WithNodes | Self::Cloud, "openstack" | "heat", _)
+                | (Self::CloudKubernetes, "openstack" | "heat", "kubernetes")
+                | (Self::OpenStack, "openstack", _)
+                | (Self::External, "attach" | "marathon", _)
+        )
+    }
+}
+
+/// The result of changing a label. One that replaces nodes is part of the digests that ledgers store, so it must keep its variant.
+#[derive(Clone, Copy, Debug, Display, PartialEq, Eq)]
+#[expect(missing_docs, reason = "each variant has its text")]
+pub enum Change {
+    #[display("replaces no node")]
+    Live,
+    #[display("replaces the group's nodes")]
+    Group,
+    #[display("replaces the masters")]
+    Masters,
+    #[display("replaces all nodes")]
+    AllNodes,
+    #[display("is refused")]
+    Fixed,
+    #[display("is refused, unless the range stays the same")]
+    FixedRange,
+    #[display("is refused; {_0} instead")]
+    Elsewhere(&'static str),
+}
+
+/// The response to a label that has no effect on a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IfIgnored {
+    /// A warning event names it.
+    Warn,
+    /// 400, because it restricts access.
+    Refuse,
+    /// None, because released versions treat it as the user's own label there.
+    Accept,
+}
+
+impl Label {
+    /// Whether the cluster meets its condition.
+    pub fn applies(&self, subject: Subject<'_>) -> bool {
+        self.condition.is_none_or(|(_, holds)| holds(subject))
+    }
+
+    /// Returns its text if it is set, valid or not.
+    pub fn given<'a>(&self, labels: &'a Labels) -> Option<&'a str> {
+        get(labels, self.name)
+    }
+
+    /// Returns its valid text, or its default.
+    pub fn text<'a>(&self, labels: &'a Labels) -> Result<Option<&'a str>, Invalid> {
+        let text = self.given(labels).or(self.default);
+        if text.is_none_or(|text| self.kind.accepts(text)) { Ok(text) } else { Err(self.invalid(self.kind)) }
+    }
+
+    /// Reads a CIDR, which must be set or have a default.
+    pub fn cidr(&self, labels: &Labels) -> Result<Cidr, Invalid> {
+        self.text(labels)?.and_then(network::parse).ok_or_else(|| self.invalid(self.kind))
+    }
+
+    /// Reads a number, which must be set or have a default.
+    pub fn number(&self, labels: &Labels) -> Result<u32, Invalid> {
+        self.text(labels)?.and_then(|text| text.parse().ok()).ok_or_else(|| self.invalid(self.kind))
+    }
+
+    /// Reads a boolean.
+    pub fn boolean(&self, labels: &Labels) -> Result<Option<bool>, Invalid> {
+        Ok(self.text(labels)?.and_then(defaults::boolean))
+    }
+
+    /// Whether it is valid and true.
+    pub fn is_on(&self, labels: &Labels) -> bool {
+        matches!(self.boolean(labels), Ok(Some(true)))
+    }
+
+    /// Returns the error for a value that is not as `expected`.
+    pub fn invalid(&self, expected: impl fmt::Display) -> Invalid {
+        Invalid(format!("label {} must be {expected}", self.name))
+    }
+}

@@ -1,0 +1,49 @@
+//! The labels of templates, clusters and node groups. Each is declared once, in `declared`.
+//!
+//! Validation, warnings, the digests of nodes, the console and the manual's table follow that declaration. Labels that neither Jeroboam
+//! nor Magnum defines are the user's own. Apply reads a few labels itself, because its rules change only with the cluster version.
+
+mod declared;
+mod kind;
+mod label;
+
+use model::{
+    defaults,
+    driver::{Setting, Subject},
+};
+
+pub use self::{
+    declared::*,
+    kind::{Flag, Kind, cidrs, flags},
+    label::{Change, Condition, Drivers, IfIgnored, Invalid, Label, Labels, get},
+};
+
+/// Returns the declaration of a label that has an effect with some driver.
+pub fn find(name: &str) -> Option<&'static Label> {
+    ALL.iter().find(|label| label.name == name)
+}
+
+/// Whether `setting` is a label that has an effect with this driver.
+pub fn honours(driver: &str, subject: Subject<'_>, setting: Setting<'_>) -> bool {
+    let label = match setting {
+        Setting::Label(name) => find(name),
+        Setting::Group(name) => find(name).filter(|label| label.is_per_group),
+        Setting::Field(_) => None,
+    };
+    label.is_some_and(|label| label.drivers.include(driver, &subject.template.coe) && label.applies(subject))
+}
+
+/// The labels that must not be ignored silently. An empty value and a feature that is switched off ask for nothing.
+pub fn requested(labels: &Labels) -> impl Iterator<Item = (&str, &str)> {
+    let is_magnums = |name| IGNORED.iter().flat_map(|(_, names)| names.split_whitespace()).any(|known| known == name);
+    labels.keys().filter_map(|name| Some((name.as_str(), get(labels, name)?))).filter(move |&(name, value)| {
+        let is_off = name.ends_with("_enabled") && defaults::boolean(value) == Some(false);
+        !is_off && find(name).map_or_else(|| is_magnums(name), |label| label.if_ignored != IfIgnored::Accept)
+    })
+}
+
+/// Whether ignoring this label would leave a cluster less protected than its user believes.
+pub fn restricts_access(name: &str, value: &str) -> bool {
+    find(name).is_some_and(|label| label.if_ignored == IfIgnored::Refuse)
+        || (name == "selinux_mode" && value.eq_ignore_ascii_case("enforcing"))
+}

@@ -1,0 +1,80 @@
+//! Checks the declarations against each other, against apply, and against the manual.
+
+use std::{collections::BTreeSet, fs};
+
+use labels::{ALL, Change, Drivers, IGNORED, IfIgnored, Label, Labels};
+use model::{
+    cluster::{
+        brake::{self, MaxUnhealthy},
+        heal, skew, window,
+    },
+    snapshot,
+};
+
+#[test]
+fn each_label_is_declared_once() {
+    let mut names = BTreeSet::new();
+    for name in ALL.iter().map(|label| label.name).chain(IGNORED.iter().flat_map(|(_, names)| names.split_whitespace())) {
+        assert!(names.insert(name), "{name} is declared twice, or also in IGNORED");
+    }
+}
+
+#[test]
+fn each_declaration_is_consistent() {
+    for label in ALL {
+        assert_eq!(label.text(&Labels::new()).unwrap(), label.default);
+        assert!(label.is_per_group || label.change != Change::Group, "{} replaces a group's nodes, so it needs is_per_group", label.name);
+        let follows_the_cluster = matches!(label.change, Change::Masters | Change::AllNodes);
+        assert!(!(label.is_per_group && follows_the_cluster), "a group's change of {} would replace no node", label.name);
+    }
+}
+
+#[test]
+fn apply_has_the_same_names_and_defaults() {
+    for name in [brake::MAX_UNHEALTHY, skew::KUBE_TAG, window::LABEL, snapshot::INTERVAL, snapshot::RETENTION] {
+        assert!(labels::find(name).is_some(), "{name}");
+    }
+    assert_eq!(u64::from(labels::AUTO_HEALING_AFTER.number(&Labels::new()).unwrap()), heal::DEFAULT_DELAY_S);
+    assert_eq!(labels::ETCD_SNAPSHOT_RETENTION.number(&Labels::new()).unwrap(), snapshot::DEFAULT_RETENTION);
+    assert_eq!(labels::AUTO_HEALING_MAX_UNHEALTHY.default.and_then(MaxUnhealthy::parse), Some(MaxUnhealthy::DEFAULT));
+}
+
+#[test]
+fn an_address_that_others_would_read_as_octal_is_refused() {
+    assert_eq!(
+        ["10.0.0.0/8", "010.0.0.0/8", "10.0.0.0/33", "10.0.0.0"].map(|text| labels::cidrs(text).is_some()),
+        [true, false, false, false]
+    );
+}
+
+fn row(label: &Label) -> String {
+    let Label { name, summary, kind, drivers, change, .. } = label;
+    let default = label.default.map(|default| format!("; default `{default}`")).unwrap_or_default();
+    let condition = label.condition.map(|(text, _)| format!("; {text}")).unwrap_or_default();
+    let group = if label.is_per_group { " A node group can have its own." } else { "" };
+    let otherwise = match (drivers, label.if_ignored) {
+        (Drivers::All, _) | (_, IfIgnored::Warn) => "",
+        (_, IfIgnored::Refuse) => "; otherwise refused",
+        (_, IfIgnored::Accept) => "; otherwise no warning",
+    };
+    let change = if matches!(drivers, Drivers::External) { &Change::Fixed } else { change };
+    format!("| `{name}` | {summary}{group} | {kind}{default} | {drivers}{condition}{otherwise} | {change} |\n").replace('$', "`$`")
+}
+
+#[test]
+fn the_manual_has_the_declared_labels() {
+    const PAGE: &str = "../../docs/reference/labels.md";
+    const START: &str = "## Labels with an effect";
+    let area = |(area, names): &(&str, &str)| format!("| {area} | `{}` |\n", Vec::from_iter(names.split_whitespace()).join("`, `"));
+    let page = format!(
+        "{}{START}\n\n| Label | Effect | Value | Honoured by | A change |\n|---|---|---|---|---|\n{}\n\
+         ## Labels without an effect\n\nThese labels of Magnum cause a warning with every driver.\n\n| Area | Labels |\n|---|---|\n{}",
+        fs::read_to_string(PAGE).unwrap().split(START).next().unwrap(),
+        String::from_iter(ALL.iter().map(row)),
+        String::from_iter(IGNORED.iter().map(area))
+    );
+    if std::env::var("JEROBOAM_PAGES").is_ok_and(|mode| mode == "write") {
+        fs::write(PAGE, &page).unwrap();
+    }
+    assert!(fs::read_to_string(PAGE).unwrap() == page, "the page is outdated; run: JEROBOAM_PAGES=write cargo xtask cargo test -p labels");
+}

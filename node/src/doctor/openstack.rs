@@ -1,0 +1,56 @@
+//! Checks that the `[drivers.openstack]` user can act in tenants' projects, that the join route responds with a trusted certificate, and
+//! that snapshots can be stored.
+
+use bytes::Bytes;
+use drivers_openstack::{NAME, Settings};
+use http::{Request, StatusCode, header};
+use openstack_client::{HttpTransport, Limits, Session, Transport as _, keystone};
+
+use super::Finding;
+
+pub(super) async fn projects(session: &Session, user: &str) -> Finding {
+    let cure = format!("give it the roles in every tenant's project: openstack role add --user {user} --domain DOMAIN --inherited member");
+    match keystone::own_projects(session).await {
+        Ok(projects) if projects.len() > 1 => Finding::good(NAME, format!("{user} has a role in {} projects", projects.len())),
+        Ok(_) => {
+            Finding::fail(NAME, format!("{user} has a role only in its own project, and clusters are created in their tenants'"), cure)
+        }
+        Err(error) => Finding::fail(NAME, error, cure),
+    }
+}
+
+/// Sends an invalid token, as a node would, with the CAs that nodes trust. This host may have other routes than a node.
+pub(super) async fn join_route(settings: &Settings) -> Finding {
+    let (url, cloud) = (&settings.join_url, &settings.cloud);
+    if let Err(reason) = cloud.check_node_authorities(NAME) {
+        return Finding::fail(
+            NAME,
+            reason,
+            "set drivers.openstack.node_ca_file to a PEM file with only the CAs of the members and the cloud",
+        );
+    }
+    let send = async {
+        let body = Bytes::from_static(br#"{"token": "doctor", "claim": "doctor"}"#);
+        let request = Request::post(url).header(header::CONTENT_TYPE, "application/json").body(body).map_err(|error| error.to_string())?;
+        let wire = HttpTransport::new(Limits::default(), cloud.node_authorities.as_deref()).map_err(|error| error.to_string())?;
+        wire.send("the join route", request).await.map_err(|error| error.to_string())
+    };
+    let cure = "nodes cannot boot without it; check drivers.openstack.api_url and node_ca_file once a member runs";
+    match send.await {
+        Ok(response) if response.status == StatusCode::UNAUTHORIZED && String::from_utf8_lossy(&response.body).contains("join token") => {
+            Finding::good(NAME, format!("{url} responds to nodes"))
+        }
+        Ok(response) if response.status.is_server_error() => Finding::note(NAME, format!("{url} returned {}", response.status), cure),
+        Ok(response) => Finding::fail(NAME, format!("{url} returned {}, which is not the response of a member", response.status), cure),
+        Err(reason) => Finding::note(NAME, reason, cure),
+    }
+}
+
+/// Stores, reads and deletes a small object, if there is a store for snapshots.
+pub(super) async fn snapshot_store(settings: &Settings) -> Option<Finding> {
+    let cure = "check drivers.openstack.snapshot_store; a bucket needs the rights to list, read, write and delete objects";
+    Some(match settings.snapshots.as_ref()?.check(settings.cloud.authorities.as_deref()).await {
+        Ok(()) => Finding::good(NAME, "the store for snapshots accepts objects"),
+        Err(error) => Finding::fail(NAME, error, cure),
+    })
+}
