@@ -57,7 +57,6 @@ fn row(label: &Label) -> String {
         (_, IfIgnored::Refuse) => "; otherwise refused",
         (_, IfIgnored::Accept) => "; otherwise no warning",
     };
-    let change = if matches!(drivers, Drivers::External) { &Change::Fixed } else { change };
     format!("| `{name}` | {summary}{group} | {kind}{default} | {drivers}{condition}{otherwise} | {change} |\n").replace('$', "`$`")
 }
 
