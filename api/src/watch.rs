@@ -9,7 +9,7 @@
 //! The token is checked again before each batch, as for a new request. The stream ends if it is no longer valid or cannot be validated.
 //! A batch is charged to the memory budget until it is written. If it does not fit, the stream ends too, and the client resumes later.
 
-use std::{collections::VecDeque, fmt::Write as _, sync::Arc};
+use std::{collections::VecDeque, fmt::Display, sync::Arc};
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -111,6 +111,11 @@ pub(crate) enum EventStream {}
 
 impl MediaType for EventStream {
     const NAME: &'static str = "text/event-stream";
+}
+
+/// Formats an event. `data` is JSON, which has no raw line break, so a user's text cannot forge an event.
+pub(crate) fn sse_event(name: &str, id: Option<String>, data: &dyn Display) -> String {
+    format!("{}event: {name}\ndata: {data}\n\n", id.map(|id| format!("id: {id}\n")).unwrap_or_default())
 }
 
 /// `GET /v1/jeroboam/watch?after=`
@@ -246,8 +251,7 @@ impl Watch {
         let mut text = String::new();
         for event in events.iter().filter(|event| !self.cursor.passed(event)) {
             if let Some((name, data)) = self.message(event) {
-                // Writing to a string cannot fail.
-                write!(text, "id: {}\nevent: {name}\ndata: {data}\n\n", event.place()).unwrap_or_default();
+                text.push_str(&sse_event(&name, Some(event.place()), &data));
             }
         }
         if !text.is_empty() {

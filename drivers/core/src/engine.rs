@@ -11,7 +11,7 @@
 //! * Every change resolves our ID to the *engine's ID* by name and labels, and acts on that. User-given names are only data.
 //! * Changing a missing container is [`Error::Gone`]; removing one succeeds.
 //! * An anonymous volume belongs to its container and survives restarts and recreation. `remove` removes it, even if the container is
-//!   already gone. A named volume belongs to the cluster. A Cinder volume is attached beforehand (`Provisioner::attach_volumes`), and the
+//!   already gone. A named volume belongs to the cluster. A Cinder volume is attached beforehand (`Volumes::attach_volumes`), and the
 //!   engine only mounts it.
 //! * `reboot` and `execute` are not idempotent, and must not be repeated after [`Error::Timeout`].
 //! * All futures are cancel safe, with an unknown outcome as after a timeout. Dropping a stream closes it.

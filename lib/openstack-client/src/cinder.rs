@@ -1,6 +1,6 @@
 //! Cinder (block storage) calls.
 //!
-//! Volume names are not unique, so a volume is found again by its name and metadata together.
+//! Volume names are not unique, so a volume is found again by its metadata.
 
 use std::collections::BTreeMap;
 
@@ -64,50 +64,8 @@ pub struct Spec<'a> {
     pub volume_type: Option<&'a str>,
     /// Its availability zone; `None` lets Cinder choose.
     pub zone: Option<&'a str>,
-    /// Metadata that, with the name, identifies the volume.
+    /// Metadata that identifies the volume.
     pub marks: &'a BTreeMap<String, String>,
-}
-
-/// A volume type.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct VolumeType {
-    /// Its id.
-    pub id: String,
-    /// Its name.
-    pub name: String,
-}
-
-/// A project's quota and usage. A negative limit means unlimited.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Limits {
-    /// Maximum number of volumes.
-    pub max_total_volumes: i64,
-    /// Volumes in use.
-    pub total_volumes_used: i64,
-    /// Maximum total gigabytes.
-    pub max_total_volume_gigabytes: i64,
-    /// Gigabytes in use.
-    pub total_gigabytes_used: i64,
-}
-
-impl Limits {
-    /// Whether this many more volumes and total gigabytes fit the quota.
-    pub fn have_room(&self, volumes: i64, gigabytes: i64) -> bool {
-        let fits = |used: i64, more: i64, most: i64| most < 0 || used.saturating_add(more) <= most;
-        fits(self.total_volumes_used, volumes, self.max_total_volumes)
-            && fits(self.total_gigabytes_used, gigabytes, self.max_total_volume_gigabytes)
-    }
-}
-
-/// Lists the project's volumes with this name.
-///
-/// # Errors
-/// Fails if the request to Cinder fails.
-pub async fn named(session: &Session, name: &str) -> Result<Vec<Volume>, Error> {
-    let mut volumes = list(session, &format!("name={}", encoded(name))).await?;
-    volumes.retain(|volume| volume.name.as_deref() == Some(name));
-    Ok(volumes)
 }
 
 /// Lists the project's volumes with this metadata entry.
@@ -121,23 +79,10 @@ pub async fn marked(session: &Session, key: &str, value: &str) -> Result<Vec<Vol
     Ok(volumes)
 }
 
-/// Returns the existing volume with this name and metadata, or creates one, which starts as `creating`.
+/// Creates a volume. It starts as `creating`.
 ///
 /// # Errors
 /// Fails if the request fails or Cinder rejects it (413: over quota; 404: unknown type; 400: invalid size).
-pub async fn find_or_create(session: &Session, spec: Spec<'_>) -> Result<Volume, Error> {
-    let ours = |volume: &Volume| spec.marks.iter().all(|(key, value)| volume.metadata.get(key) == Some(value));
-    let deleting = |volume: &Volume| volume.status.ends_with("deleting");
-    if let Some(existing) = named(session, spec.name).await?.into_iter().find(|volume| ours(volume) && !deleting(volume)) {
-        return Ok(existing);
-    }
-    create(session, spec).await
-}
-
-/// Creates a volume unconditionally. It starts as `creating`.
-///
-/// # Errors
-/// As [`find_or_create`].
 pub async fn create(session: &Session, spec: Spec<'_>) -> Result<Volume, Error> {
     let mut volume = json!({ "name": spec.name, "size": spec.size, "metadata": spec.marks });
     let optional = [("volume_type", spec.volume_type), ("availability_zone", spec.zone)];
@@ -199,31 +144,6 @@ pub async fn remove(session: &Session, id: &str) -> Result<Removal, Error> {
     Removal::of(TARGET, &response, Removal::Going, &[StatusCode::BAD_REQUEST])
 }
 
-/// Starts deleting all unattached volumes with this metadata entry.
-///
-/// # Errors
-/// Fails if the request to Cinder fails.
-pub async fn clear(session: &Session, key: &str, value: &str) -> Result<Removal, Error> {
-    let mut progress = Removal::Gone;
-    for volume in marked(session, key, value).await? {
-        match remove(session, &volume.id).await? {
-            Removal::Gone => {}
-            Removal::Going if progress == Removal::Gone => progress = Removal::Going,
-            Removal::Going => {}
-            held @ Removal::Held(_) => progress = held,
-        }
-    }
-    Ok(progress)
-}
-
-/// Lists the volume types in Cinder's order.
-///
-/// # Errors
-/// Fails if the request to Cinder fails.
-pub async fn types(session: &Session) -> Result<Vec<VolumeType>, Error> {
-    page::all(session, TARGET, "/types?", "volume_types").await
-}
-
 /// Lists the names of Cinder's availability zones, which need not be Nova's.
 ///
 /// # Errors
@@ -238,35 +158,6 @@ pub async fn zones(session: &Session) -> Result<Vec<String>, Error> {
     Ok(zones.into_iter().map(|zone| zone.name).collect())
 }
 
-/// Returns the project's quota and usage.
-///
-/// # Errors
-/// Fails if the request to Cinder fails.
-pub async fn limits(session: &Session) -> Result<Limits, Error> {
-    #[derive(Deserialize)]
-    struct Answer {
-        limits: Absolute,
-    }
-    #[derive(Deserialize)]
-    struct Absolute {
-        absolute: Limits,
-    }
-    session.get::<Answer>(TARGET, "/limits").await.map(|response| response.limits.absolute)
-}
-
 async fn list(session: &Session, query: &str) -> Result<Vec<Volume>, Error> {
     page::all(session, TARGET, &format!("/volumes/detail?{query}"), "volumes").await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn quota_counts_volumes_and_gigabytes() {
-        let limits = Limits { max_total_volumes: 10, total_volumes_used: 9, max_total_volume_gigabytes: -1, total_gigabytes_used: 500 };
-        assert!(limits.have_room(1, 1_000_000));
-        assert!(!limits.have_room(2, 1));
-        assert!(!Limits { max_total_volume_gigabytes: 500, ..limits }.have_room(1, 1));
-    }
 }

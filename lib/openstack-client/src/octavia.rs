@@ -33,20 +33,6 @@ pub struct Balancer {
     /// The port of its VIP, which may have a floating IP.
     #[serde(default)]
     pub vip_port_id: Option<String>,
-    /// Its tags.
-    #[serde(default)]
-    pub tags: Vec<String>,
-}
-
-/// Lists the visible load balancers with this tag.
-///
-/// # Errors
-/// Fails if the request to Octavia fails.
-pub async fn tagged(session: &Session, tag: &str) -> Result<Vec<Balancer>, Error> {
-    let mut balancers = list(session, &format!("tags={}", encoded(tag))).await?;
-    // The results get deleted, so filter again in case the server ignores the query.
-    balancers.retain(|balancer| balancer.tags.iter().any(|existing| existing == tag));
-    Ok(balancers)
 }
 
 /// Lists the load balancers created by the cloud provider of the Kubernetes cluster with this name.

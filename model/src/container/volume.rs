@@ -58,11 +58,6 @@ pub struct Volume {
 }
 
 /// Returns the first problem with a container's volumes, given the template's `volume_driver`.
-pub fn complaint(volumes: &[Volume], driver: Option<&str>) -> Option<String> {
-    first_error(volumes, driver).map(|message| message.to_string())
-}
-
-/// Like [`complaint`], but leaves the wording to the cluster version, as apply must.
 pub(crate) fn first_error(volumes: &[Volume], driver: Option<&str>) -> Option<Message> {
     if volumes.len() > MOST {
         return Some(format!("a container may have {MOST} volumes, not {}", volumes.len()).into());
@@ -148,7 +143,7 @@ mod tests {
 
     /// Validates for the engine's local volumes.
     fn complaint(volumes: &[Volume]) -> Option<String> {
-        super::complaint(volumes, None)
+        first_error(volumes, None).map(|message| message.to_string())
     }
 
     #[test]
@@ -202,7 +197,7 @@ mod tests {
             (both, false, false, false),
             (upper, false, false, false),
         ] {
-            let fits = [None, Some(CINDER), Some(REXRAY)].map(|driver| super::complaint(std::slice::from_ref(&volume), driver).is_none());
+            let fits = [None, Some(CINDER), Some(REXRAY)].map(|driver| first_error(std::slice::from_ref(&volume), driver).is_none());
             assert_eq!(fits, [own, cinder, rexray], "{volume:?}");
         }
     }
@@ -210,7 +205,7 @@ mod tests {
     #[test]
     fn one_volume_is_not_mounted_twice() {
         let given = |path: &str| Volume { id: Some(ID.to_owned()), ..at(path) };
-        let words = super::complaint(&[given("/a"), given("/b")], Some(CINDER));
+        let words = first_error(&[given("/a"), given("/b")], Some(CINDER)).map(|message| message.to_string());
         assert!(words.is_some_and(|words| words.contains("cannot be mounted twice")));
     }
 }

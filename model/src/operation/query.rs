@@ -81,14 +81,6 @@ pub fn open_deletion(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<
     Ok(open(view, cluster)?.into_iter().find(|operation| operation.kind() == Kind::ClusterDelete))
 }
 
-/// Returns a cluster's operations, open or ended, with a call that may still take effect at log time `at_ms`. Their successors must allow
-/// for those calls.
-pub fn in_flight(view: &(impl View + ?Sized), cluster: ClusterId, at_ms: u64) -> Result<Vec<Operation>, Fault> {
-    let mut operations = of_cluster(view, cluster, usize::MAX)?;
-    operations.retain(|operation| operation.steps.iter().any(|step| step.may_still_act(at_ms)));
-    Ok(operations)
-}
-
 /// Returns the keys of the operations that are due in a time index, earliest first.
 pub(super) fn due(view: &(impl View + ?Sized), index: Index, at_ms: u64, limit: usize) -> Result<Vec<[u8; 16]>, Fault> {
     let mut keys = Vec::new();
@@ -103,16 +95,6 @@ pub(super) fn due(view: &(impl View + ?Sized), index: Index, at_ms: u64, limit: 
         if keys.len() < limit { Visit::Continue } else { Visit::Stop }
     })?;
     Ok(keys)
-}
-
-/// Returns the earliest deadline of an open operation, log time in milliseconds.
-pub fn next_deadline(view: &(impl View + ?Sized)) -> Result<Option<u64>, Fault> {
-    let mut deadline = None;
-    each_by_time(view, Index::OperationByDeadline, &mut |time, _| {
-        deadline = Some(time);
-        Visit::Stop
-    })?;
-    Ok(deadline)
 }
 
 /// Returns whether an `Expire` at log time `at_ms` would find an overdue operation, an expired key or an expired operation.

@@ -35,6 +35,10 @@ fn operation(world: &World, number: u128) -> Operation {
 
 const CREATE: u128 = 1_000_010;
 
+fn may_still_act(world: &World, at_ms: u64) -> bool {
+    operation(world, CREATE).steps.iter().any(|step| step.may_still_act(at_ms))
+}
+
 #[test]
 fn a_step_is_begun_before_and_ended_after() {
     let (mut world, epoch) = World::begun();
@@ -42,14 +46,14 @@ fn a_step_is_begun_before_and_ended_after() {
     let present = operation(&world, CREATE);
     let step = present.open_step().unwrap();
     assert_eq!((step.attempts, step.epoch, step.begun_ms), (1, epoch, world.at_ms));
-    assert_eq!(query::in_flight(&world.tables, id(10), world.at_ms).unwrap().len(), 1);
+    assert!(may_still_act(&world, world.at_ms));
     world.done(begin(id(CREATE), epoch));
     assert_eq!(operation(&world, CREATE).steps.first().unwrap().attempts, 2);
     world.done(Command::StepEnd(step_end(id(CREATE), epoch)));
     let present = operation(&world, CREATE);
     assert_eq!((present.open_step(), present.state()), (None, State::Open));
     assert_eq!(present.steps.first().unwrap().external_id.as_deref(), Some("net-1"));
-    assert!(query::in_flight(&world.tables, id(10), world.at_ms).unwrap().is_empty());
+    assert!(!may_still_act(&world, world.at_ms));
 
     let last = StepEnd { ends: Some(State::Succeeded.into()), ..step_end(id(CREATE), epoch) };
     world.done(Command::StepEnd(last));
@@ -208,8 +212,8 @@ fn operation_ends_once() {
     world.end(id(CREATE), epoch, State::Failed).unwrap();
     let present = operation(&world, CREATE);
     assert_eq!((present.state(), present.steps.first().unwrap().outcome()), (State::Failed, StepOutcome::Unknown));
-    assert_eq!(query::in_flight(&world.tables, id(10), world.at_ms).unwrap().len(), 1, "its call may still take effect");
-    assert!(query::in_flight(&world.tables, id(10), world.at_ms + 5_000).unwrap().is_empty());
+    assert!(may_still_act(&world, world.at_ms), "its call may still take effect");
+    assert!(!may_still_act(&world, world.at_ms + 5_000));
     world.end(id(CREATE), epoch, State::Failed).unwrap();
     assert_eq!(operation(&world, CREATE), present);
     assert_eq!(world.end(id(CREATE), epoch, State::Succeeded).unwrap_err().class(), Class::Conflict);
@@ -223,7 +227,8 @@ fn operations_time_out_by_log_time() {
     world.done(begin(id(CREATE), epoch));
     let expire = Command::Expire(Expire { limit: 10 });
     assert_eq!(world.done(expire.clone()).number, 0);
-    assert_eq!(query::next_deadline(&world.tables).unwrap(), Some(operation(&world, CREATE).deadline_ms));
+    let deadline = operation(&world, CREATE).deadline_ms;
+    assert_eq!([deadline - 1, deadline].map(|at_ms| query::expire_due(&world.tables, at_ms).unwrap()), [false, true]);
     world.wait(600_000);
     assert!(query::expire_due(&world.tables, world.at_ms).unwrap());
     assert_eq!(world.done(expire.clone()).number, 1);

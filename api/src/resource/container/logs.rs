@@ -20,7 +20,7 @@ use crate::{
         call::Call,
         reply::{Either, Raw, Reply},
     },
-    watch::EventStream,
+    watch::{EventStream, sse_event},
 };
 
 const RULE: &str = "container:logs";
@@ -90,12 +90,12 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
     let relay = Relay::reserve(call, RULE, &container)?;
     // Without earlier lines there is no timestamp of the engine to resume from.
     let now = (tail == Some(0)).then(|| Cursor { time: call.app.handle.platform().wall.now_ms().saturating_mul(1_000_000), lines: 0 });
-    let opening = relay::event("open", after.or(now).map(|cursor| cursor.to_string()), &json!({}));
+    let opening = sse_event("open", after.or(now).map(|cursor| cursor.to_string()), &json!({}));
     let mut lines = Lines { resumed: after.unwrap_or_default(), ..Lines::default() };
     let format = move |output: model::peer::Output| {
         let line = String::from_utf8_lossy(&output.data);
         let data = json!({"output": lines.accept(&line)?});
-        Some(relay::event("output", Some(lines.position.to_string()), &data))
+        Some(sse_event("output", Some(lines.position.to_string()), &data))
     };
     let output = owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?;
     relay.respond(output, opening, format).await.map(Either::Right)

@@ -17,7 +17,7 @@ use model::{
 use openstack_client::Secret;
 use prost::Message as _;
 use raft::ByteStream;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
 use super::fault;
@@ -31,16 +31,11 @@ use crate::{
         memory::Charge,
         reply::{Raw, Reply},
     },
-    watch::{self, EventStream},
+    watch::{self, EventStream, sse_event},
 };
 
 /// One chunk of output, and the event that is made of it.
 const BUFFER_BYTES: usize = 128 << 10;
-
-/// Formats an event. JSON has no raw line break, so output cannot forge one.
-pub(super) fn event(name: &str, id: Option<String>, data: &Value) -> String {
-    format!("{}event: {name}\ndata: {data}\n\n", id.map(|id| format!("id: {id}\n")).unwrap_or_default())
-}
 
 /// Fails with 409 while an older member, which would ignore a part of the request, may be the owner.
 pub(super) fn require_upgrade(view: &(impl View + ?Sized)) -> Result<(), Error> {
@@ -99,9 +94,9 @@ impl Relay {
             std::future::ready(match item {
                 None => Some(": alive\n\n".to_owned()),
                 Some(Output { ended: Some(Ended { reason: Some(reason), .. }), .. }) => {
-                    Some(event("error", None, &json!({"message": reason})))
+                    Some(sse_event("error", None, &json!({"message": reason})))
                 }
-                Some(Output { ended: Some(ended), .. }) => Some(event("end", None, &json!({"exit_code": ended.exit_code}))),
+                Some(Output { ended: Some(ended), .. }) => Some(sse_event("end", None, &json!({"exit_code": ended.exit_code}))),
                 Some(output) => format(output),
             })
         });

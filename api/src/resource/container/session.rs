@@ -16,11 +16,7 @@ use model::{
 use prost::Message as _;
 use serde_json::json;
 
-use super::{
-    classic::COMMAND_MAX,
-    execution, operations, owner,
-    relay::{self, Relay},
-};
+use super::{classic::COMMAND_MAX, execution, operations, owner, relay::Relay};
 use crate::{
     error::Error,
     rest::{
@@ -28,7 +24,7 @@ use crate::{
         decode::Fields,
         reply::{NoContent, Raw, Reply},
     },
-    watch::EventStream,
+    watch::{EventStream, sse_event},
 };
 
 const RULE: &str = "container:execute";
@@ -97,9 +93,9 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Reply<Raw<EventStream>>, Err
     }
     let request = SessionOpen { key: key(call, &container, call.uuid().to_string()), ..request };
     let (member, output) = owner::open(call, container.cluster, method::SESSION_OPEN, &request.encode_to_vec()).await?;
-    let opening = relay::event("open", None, &json!({"session": format!("{}.{}", member.0, request.key.id)}));
+    let opening = sse_event("open", None, &json!({"session": format!("{}.{}", member.0, request.key.id)}));
     let format = |output: Output| {
-        Some(relay::event(if output.stderr { "stderr" } else { "stdout" }, None, &json!({"data": STANDARD.encode(output.data)})))
+        Some(sse_event(if output.stderr { "stderr" } else { "stdout" }, None, &json!({"data": STANDARD.encode(output.data)})))
     };
     relay.respond(output, opening, format).await
 }

@@ -105,31 +105,29 @@ pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<Operation, Error
 
 /// Cancels an operation.
 pub(super) async fn cancel(call: &Call<'_>, name: &str) -> Result<WriteResult, Error> {
-    call.allow_any("operation:cancel")?;
-    call.no_body()?;
-    let operation = id(name)?;
-    let reading = call.read_newest().await?;
-    let applied = match call.prior_outcome(&reading)? {
-        Some(applied) => applied,
-        None => {
-            find(call, &*reading.view, name, "operation:cancel")?;
-            call.write(Command::OperationCancel(OperationCancel { operation })).await?
-        }
-    };
-    read_back(call, &applied, operation).await
+    control(call, name, "operation:cancel", |operation| Command::OperationCancel(OperationCancel { operation })).await
 }
 
 /// Pauses or resumes a rolling operation.
 pub(super) async fn pause(call: &Call<'_>, name: &str, paused: bool) -> Result<WriteResult, Error> {
-    call.allow_any("operation:pause")?;
+    control(call, name, "operation:pause", |operation| Command::OperationPause(OperationPause { operation, paused })).await
+}
+
+async fn control(
+    call: &Call<'_>,
+    name: &str,
+    rule: &'static str,
+    command: impl FnOnce(OperationId) -> Command,
+) -> Result<WriteResult, Error> {
+    call.allow_any(rule)?;
     call.no_body()?;
     let operation = id(name)?;
     let reading = call.read_newest().await?;
     let applied = match call.prior_outcome(&reading)? {
         Some(applied) => applied,
         None => {
-            find(call, &*reading.view, name, "operation:pause")?;
-            call.write(Command::OperationPause(OperationPause { operation, paused })).await?
+            find(call, &*reading.view, name, rule)?;
+            call.write(command(operation)).await?
         }
     };
     read_back(call, &applied, operation).await

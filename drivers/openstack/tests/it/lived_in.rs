@@ -124,6 +124,20 @@ async fn a_tenants_namespace_with_an_earlier_ca_delays_a_restore_but_cannot_fail
 }
 
 #[tokio::test]
+async fn a_restore_waits_while_the_namespaces_cas_cannot_be_listed() {
+    let mut world = World::new(1, 0).await;
+    let (api, ca) = (create(&mut world).await, world.desired.authorities.trusted(Purpose::Cluster));
+    set_workloads(&api, 2, &ca);
+    let finish = async || world.driver.snapshots().unwrap().finish_restore(&mark(&world, 1), &world.desired).await.unwrap();
+    for _ in 0..3 {
+        api.inject("GET", Fault::Status(500));
+        assert_ne!(finish().await, Progress::Done(()));
+    }
+    assert_eq!(restarted(&api), WORKLOADS, "only the list has failed");
+    assert_eq!(finish().await, Progress::Done(()));
+}
+
+#[tokio::test]
 async fn no_master_is_deleted_for_a_restore_whose_program_cannot_be_had() {
     const POD: &str = "/api/v1/namespaces/kube-system/pods/jeroboam-restore-check";
     let mut world = World::new(1, 0).await;

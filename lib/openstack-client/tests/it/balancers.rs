@@ -4,24 +4,23 @@ use serde_json::json;
 use crate::cloud::Cloud;
 
 #[tokio::test]
-async fn balancers_are_found_by_tag_and_kubernetes_description() {
+async fn balancers_are_found_by_kubernetes_description() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     cloud.with(|world| {
-        let balancer = |id: &str, description: &str, tags: &[&str]| {
-            json!({ "id": id, "name": id, "provisioning_status": "ACTIVE", "vip_port_id": "p", "description": description, "tags": tags })
+        let balancer = |id: &str, description: &str| {
+            json!({ "id": id, "name": id, "provisioning_status": "ACTIVE", "vip_port_id": "p", "description": description })
         };
         world.all("loadbalancers").extend([
-            balancer("api", "", &["cluster=c1"]),
-            balancer("web", "Kubernetes external service web from cluster c1", &[]),
-            balancer("else", "Kubernetes external service web from cluster c10", &["cluster=c10"]),
-            balancer("ingress", "Kubernetes Ingress shop in namespace default from cluster c1, version: 7", &[]),
-            balancer("other", "Kubernetes Ingress shop in namespace default from cluster c10, version: 7", &[]),
+            balancer("api", ""),
+            balancer("web", "Kubernetes external service web from cluster c1"),
+            balancer("else", "Kubernetes external service web from cluster c10"),
+            balancer("ingress", "Kubernetes Ingress shop in namespace default from cluster c1, version: 7"),
+            balancer("other", "Kubernetes Ingress shop in namespace default from cluster c10, version: 7"),
         ]);
         world.page_size = Some(1);
     });
     let ids = |found: Vec<octavia::Balancer>| found.into_iter().map(|balancer| balancer.id).collect::<Vec<_>>();
-    assert_eq!(ids(octavia::tagged(&session, "cluster=c1").await.unwrap()), ["api"]);
     assert_eq!(ids(octavia::of_cluster(&session, "c1").await.unwrap()), ["web", "ingress"]);
 }
 

@@ -34,7 +34,7 @@ macro_rules! on_both {
 
 on_both!(
     networks_are_found_by_name_and_by_id,
-    cinder_volume_is_created_once_and_deleted,
+    cinder_volume_is_created_found_and_deleted,
     images_and_flavors_are_found,
     trust_is_created_once_and_revoked,
     secret_and_balancer_requests_work,
@@ -99,20 +99,19 @@ async fn networks_are_found_by_name_and_by_id(cloud: Cloud) {
     assert_eq!(neutron::networks(&session, "nowhere").await.unwrap(), []);
 }
 
-async fn cinder_volume_is_created_once_and_deleted(cloud: Cloud) {
+async fn cinder_volume_is_created_found_and_deleted(cloud: Cloud) {
     let (session, word) = (cloud.user("demo"), word());
-    let Some(limits) = there(cinder::limits(&session).await) else { return };
-    assert!(limits.have_room(1, 1));
-    assert!(!cinder::types(&session).await.unwrap().is_empty());
+    let Some(before) = there(cinder::marked(&session, "jeroboam-cluster", &word).await) else { return };
+    assert_eq!(before, []);
     let marks = BTreeMap::from([("jeroboam-cluster".to_owned(), word.clone())]);
     let spec = Spec { name: &word, size: 1, volume_type: None, zone: None, marks: &marks };
-    let made = cinder::find_or_create(&session, spec).await.unwrap();
-    assert_eq!(cinder::find_or_create(&session, spec).await.unwrap().id, made.id);
+    let made = cinder::create(&session, spec).await.unwrap();
+    assert_eq!(cinder::marked(&session, "jeroboam-cluster", &word).await.unwrap()[0].id, made.id);
     assert!(cinder::marked(&session, "jeroboam-cluster", "somebody else").await.unwrap().is_empty());
     until(async || cinder::show(&session, &made.id).await.unwrap().is_some_and(|volume| volume.status == "available")).await;
-    let refused = cinder::find_or_create(&session, Spec { name: "too large", size: 1_000_000, ..spec }).await.unwrap_err();
+    let refused = cinder::create(&session, Spec { name: "too large", size: 1_000_000, ..spec }).await.unwrap_err();
     assert_eq!(refused.status(), Some(413), "{refused}");
-    until(async || cinder::clear(&session, "jeroboam-cluster", &word).await.unwrap() == Removal::Gone).await;
+    until(async || cinder::remove(&session, &made.id).await.unwrap() == Removal::Gone).await;
     assert_eq!(cinder::show(&session, &made.id).await.unwrap(), None);
 }
 
@@ -176,9 +175,8 @@ async fn secret_and_balancer_requests_work(cloud: Cloud) {
         assert_eq!(barbican::remove(&session, &id).await.unwrap(), Removal::Gone);
         assert_eq!(barbican::payload(&session, &id).await.unwrap(), None);
     }
-    if let Some(balancers) = there(octavia::tagged(&session, "jeroboam-cluster=nobody").await) {
+    if let Some(balancers) = there(octavia::of_cluster(&session, &word).await) {
         assert!(balancers.is_empty());
-        assert!(octavia::of_cluster(&session, &word).await.unwrap().is_empty());
     }
 }
 

@@ -14,17 +14,16 @@ fn marks() -> BTreeMap<String, String> {
 }
 
 #[tokio::test]
-async fn volume_is_created_once_per_cluster() {
+async fn volume_is_found_by_its_mark() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let marks = marks();
     let foreign = json!({ "id": "v0", "name": "data", "size": 1, "status": "available", "metadata": { "cluster": "c2" } });
     cloud.with(|world| world.all("volumes").push(foreign));
     let spec = Spec { name: "data", size: 2, volume_type: Some("fast"), zone: None, marks: &marks };
-    let made = cinder::find_or_create(&session, spec).await.unwrap();
+    let made = cinder::create(&session, spec).await.unwrap();
     assert_eq!(made.status, "creating");
     let made = cinder::Volume { status: "available".to_owned(), ..made };
-    assert_eq!(cinder::find_or_create(&session, spec).await.unwrap(), made);
     assert_eq!(cloud.with(|world| world.all("volumes").len()), 2);
     assert_eq!(cloud.with(|world| world.all("volumes")[1]["volume_type"].clone()), "fast");
     assert_eq!(cinder::marked(&session, "cluster", "c1").await.unwrap(), [made]);
@@ -35,7 +34,7 @@ async fn exhausted_quota_gives_cinders_message() {
     let cloud = Cloud::start().await;
     let marks = marks();
     let spec = Spec { name: "data", size: 2000, volume_type: None, zone: None, marks: &marks };
-    let error = cinder::find_or_create(&cloud.session(), spec).await.unwrap_err();
+    let error = cinder::create(&cloud.session(), spec).await.unwrap_err();
     assert_eq!(
         error.to_string(),
         "Cinder answered 413: VolumeSizeExceedsAvailableQuota: Requested volume or snapshot exceeds allowed gigabytes quota."
@@ -48,17 +47,13 @@ async fn volumes_are_deleted_once_detached() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let marks = marks();
-    for name in ["one", "two"] {
-        cinder::find_or_create(&session, Spec { name, size: 1, volume_type: None, zone: None, marks: &marks }).await.unwrap();
+    let id = cinder::create(&session, Spec { name: "data", size: 1, volume_type: None, zone: None, marks: &marks }).await.unwrap().id;
+    let held = Removal::Held("Invalid volume: Volume status must be available or error, but is in-use".to_owned());
+    for (status, removal, left) in [("in-use", held, 1), ("deleting", Removal::Going, 1), ("available", Removal::Going, 0)] {
+        cloud.with(|world| world.all("volumes")[0]["status"] = json!(status));
+        assert_eq!(cinder::remove(&session, &id).await.unwrap(), removal, "{status}");
+        assert_eq!(cloud.with(|world| world.all("volumes").len()), left, "{status}");
     }
-    cloud.with(|world| world.all("volumes")[0]["status"] = json!("in-use"));
-    let held = cinder::clear(&session, "cluster", "c1").await.unwrap();
-    assert_eq!(held, Removal::Held("Invalid volume: Volume status must be available or error, but is in-use".to_owned()));
-    assert_eq!(cloud.with(|world| world.all("volumes").len()), 1, "the other one went");
-    cloud.with(|world| world.all("volumes")[0]["status"] = json!("deleting"));
-    assert_eq!(cinder::clear(&session, "cluster", "c1").await.unwrap(), Removal::Going, "what is going already is not held");
-    cloud.with(|world| world.all("volumes").clear());
-    assert_eq!(cinder::clear(&session, "cluster", "c1").await.unwrap(), Removal::Gone);
     assert_eq!(cinder::remove(&session, "v9").await.unwrap(), Removal::Gone);
     assert_eq!(cinder::show(&session, "v9").await.unwrap(), None);
 }
@@ -68,8 +63,7 @@ async fn volume_stays_attached_until_detached() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let marks = marks();
-    let made =
-        cinder::find_or_create(&session, Spec { name: "data", size: 1, volume_type: None, zone: None, marks: &marks }).await.unwrap();
+    let made = cinder::create(&session, Spec { name: "data", size: 1, volume_type: None, zone: None, marks: &marks }).await.unwrap();
     cloud.with(|world| world.all("servers").push(json!({"id": "s1"})));
     nova::attach(&session, "s1", &made.id).await.unwrap();
     let shown = cinder::show(&session, &made.id).await.unwrap().unwrap();
