@@ -20,7 +20,8 @@ pub(crate) fn prepare() -> Result<()> {
 }
 
 fn base() -> Command {
-    cmd!("cargo").limit(3 * 3600)
+    // Huge pages save the compiler's allocator, jemalloc, more than half of its page faults.
+    cmd!("cargo").limit(3 * 3600).env("MALLOC_CONF", &variable("MALLOC_CONF").unwrap_or("thp:always,metadata_thp:always".to_owned()))
 }
 
 /// One record serves all profiles, because a file has one time.
@@ -44,7 +45,18 @@ pub(crate) fn for_dev(cargo: Command) -> Result<Command> {
     let threads = variable("RUST_TEST_THREADS").unwrap_or(std::thread::available_parallelism()?.get().max(6).to_string());
     let cargo = cargo.env("AWS_LC_SYS_NO_JITTER_ENTROPY", "1").env("RUST_TEST_THREADS", &threads);
     // With the real commit in the program, each commit would compile the member and its tests again.
-    Ok(rocksdb::for_tests(cargo)?.env("JEROBOAM_COMMIT", "development"))
+    Ok(rocksdb::for_tests(cargo)?.env("JEROBOAM_COMMIT", "development").env("RUSTC_WORKSPACE_WRAPPER", &wrapper_for_tests()?))
+}
+
+/// Cargo tells wrappers apart by their paths, so the path depends on the content and not on the checkout.
+fn wrapper_for_tests() -> Result<String> {
+    let linter = if cmd!("clippy-driver --version").succeeds() { "clippy-driver" } else { "env" };
+    let script = files::template("rustc-for-tests", &[("linter", linter)])?;
+    let path = cache(&format!("rustc-for-tests-{:.8}", cmd!("sha256sum").input(script.clone()).read()?));
+    if !files::read(&path).is_ok_and(|current| current == script) {
+        files::write_program(&path, &script)?;
+    }
+    Ok(path)
 }
 
 /// Adds the package `all-features` to a selection of packages, so that their dependencies are not compiled again with fewer features.
@@ -181,6 +193,14 @@ mod tests {
         for unchanged in [&["run", "-p", "demo"][..], &["test", "--", "-p"], &["clean", "-p", "api"]] {
             assert_eq!(with_all_features(unchanged), unchanged);
         }
+    }
+
+    #[test]
+    fn a_test_build_lints_the_code_outside_its_tests() {
+        let (wrapper, (_directory, work)) = (wrapper_for_tests().unwrap(), files::temporary().unwrap());
+        let compile = cmd!("sh -c '\"$@\" 2>&1' sh {wrapper} rustc - --test --emit=metadata --out-dir {work} --deny=clippy::unwrap_used");
+        let output = compile.input("pub fn first(text: &str) -> char { text.chars().next().unwrap() }".to_owned()).read().unwrap();
+        assert!(output.contains("warning: used `unwrap()`"), "{output}");
     }
 
     #[test]

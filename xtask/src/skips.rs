@@ -6,9 +6,7 @@ use crate::files;
 
 /// Parts of reasons. The last two depend on the host.
 const EVERYWHERE: &[&str] = &[
-    // `make measure` runs these.
-    "api-it cost::",
-    "raft-it speed::",
+    "`make measure` runs it",
     "`make openstack` has",
     "JEROBOAM_TEST_NODES is not set",
     "this machine is on no network",

@@ -199,7 +199,8 @@ async fn status_comes_from_the_owners_observation() {
 
 #[tokio::test]
 async fn container_requests_time_out() {
-    let server = with_template().await;
+    let server = Server::start_with(|settings| settings.container_timeout = std::time::Duration::from_secs(2)).await;
+    server.post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#).send().await.is(201);
     server.post("/v1/bays", r#"{"name":"bay","baymodel_id":"t"}"#).send().await.is(201);
     let patient = std::time::Instant::now();
     // The cluster has no owner, so the create outlives the request.

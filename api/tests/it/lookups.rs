@@ -245,42 +245,41 @@ async fn patch_looks_up_only_changed_fields() {
 
 #[tokio::test]
 async fn cloud_failure_is_not_success_rejection_or_internal_error() {
+    // Each has a cloud of its own, so that the timeouts pass together.
+    futures::future::join_all(SERVICES.map(failures_of)).await;
+}
+
+async fn failures_of(service: Service) {
     let bed = forgetful().await;
     bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
     let catalog = bed.cloud.cloud(|cloud| cloud.catalog.clone());
-    for service in SERVICES {
-        // Without a fault, the service is unreachable.
-        let disturb = |fault: Option<Fault>| {
-            bed.cloud.cloud(|cloud| {
-                let reach = |endpoint: &Endpoint| Endpoint { reachable: endpoint.service != service || fault.is_some(), ..*endpoint };
-                cloud.catalog = catalog.iter().map(reach).collect();
-                cloud.faults.clear();
-                fault.inspect(|fault| cloud.faults.inject(service, *fault));
-            });
+    // Without a fault, the service is unreachable.
+    let disturb = |fault: Option<Fault>| {
+        bed.cloud.cloud(|cloud| {
+            let reach = |endpoint: &Endpoint| Endpoint { reachable: endpoint.service != service || fault.is_some(), ..*endpoint };
+            cloud.catalog = catalog.iter().map(reach).collect();
+            cloud.faults.clear();
+            fault.inspect(|fault| cloud.faults.inject(service, *fault));
+        });
+    };
+    let errors = [(500, "database is locked"), (503, "later"), (401, "who is that?")].map(|(status, text)| Fault::Error(status, text));
+    for fault in errors.into_iter().chain([Fault::HANG, Fault::Body("<html>")]).map(Some).chain([None]) {
+        disturb(fault);
+        let unavailable = async |path, body: String| {
+            let answer = bed.post(path, &body).await;
+            assert_eq!(answer.status.as_u16(), 503, "{service:?} {fault:?} {path}: {}", answer.text);
+            assert!(answer.header("retry-after").is_some(), "{service:?} {fault:?}");
         };
-        let errors = [(500, "database is locked"), (503, "later"), (401, "who is that?")].map(|(status, text)| Fault::Error(status, text));
-        for fault in errors.into_iter().chain([Fault::HANG, Fault::Body("<html>")]).map(Some).chain([None]) {
-            disturb(fault);
-            let unavailable = async |path, body: String| {
-                let answer = bed.post(path, &body).await;
-                assert_eq!(answer.status.as_u16(), 503, "{service:?} {fault:?} {path}: {}", answer.text);
-                assert!(answer.header("retry-after").is_some(), "{service:?} {fault:?}");
-            };
-            // A definite error is still reported.
-            let wrong = if service == Service::Glance { json!({ "flavor_id": "huge" }) } else { json!({ "image_id": "nowhere" }) };
-            let refused = async { bed.post("/v1/clustertemplates", &template(wrong)).await.is(400) };
-            // Together, so that they wait only once for a service that hangs.
-            tokio::join!(
-                unavailable("/v1/clustertemplates", template(json!({}))),
-                unavailable("/v1/clusters", cluster(json!({}))),
-                refused
-            );
-        }
-        disturb(Some(Fault::Error(403, "not for you")));
-        refused(bed.post("/v1/clustertemplates", &template(json!({}))).await, 403, "not for you");
-        bed.cloud.cloud(|cloud| cloud.catalog.retain(|endpoint| endpoint.service != service));
-        bed.post("/v1/clustertemplates", &template(json!({ "name": "more" }))).await.is(201);
+        // A definite error is still reported.
+        let wrong = if service == Service::Glance { json!({ "flavor_id": "huge" }) } else { json!({ "image_id": "nowhere" }) };
+        let refused = async { bed.post("/v1/clustertemplates", &template(wrong)).await.is(400) };
+        // Together, so that they wait only once for a service that hangs.
+        tokio::join!(unavailable("/v1/clustertemplates", template(json!({}))), unavailable("/v1/clusters", cluster(json!({}))), refused);
     }
+    disturb(Some(Fault::Error(403, "not for you")));
+    refused(bed.post("/v1/clustertemplates", &template(json!({}))).await, 403, "not for you");
+    bed.cloud.cloud(|cloud| cloud.catalog.retain(|endpoint| endpoint.service != service));
+    bed.post("/v1/clustertemplates", &template(json!({ "name": "more" }))).await.is(201);
 }
 
 #[tokio::test]

@@ -60,8 +60,9 @@ fn operation<'d>(document: &'d Value, method: &str, path: &str) -> Option<&'d Va
     let versioned = if path.starts_with("/v1") { path.to_owned() } else { format!("/v1{path}") };
     let paths = document["paths"].as_object()?;
     let fits = |pattern: &str, path: &str| {
-        let (pattern, path): (Vec<_>, Vec<_>) = (pattern.split('/').collect(), path.split('/').collect());
-        pattern.len() == path.len() && pattern.iter().zip(&path).all(|(pattern, part)| pattern.starts_with('{') || pattern == part)
+        let mut parts = path.split('/');
+        pattern.split('/').all(|wanted| parts.next().is_some_and(|part| wanted == part || wanted.starts_with('{')))
+            && parts.next().is_none()
     };
     let found = paths.get(path).or_else(|| paths.get(&versioned));
     let found = found.or_else(|| paths.iter().find(|(pattern, _)| fits(pattern, path) || fits(pattern, &versioned)).map(|(_, item)| item));

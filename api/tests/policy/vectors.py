@@ -5,6 +5,8 @@ Three parts: random files of rules (with a seed of their own, so the output is a
 files of `files/`, which have the shapes of real deployments' and are laid over our own defaults. Each rule is asked for every caller and
 every target.
 """
+import functools
+import inspect
 import json
 import logging
 import pathlib
@@ -18,6 +20,8 @@ from oslo_policy import policy
 
 logging.disable(logging.CRITICAL)
 warnings.simplefilter("ignore")
+# oslo.policy inspects a check's signature at every call, which would take most of the time.
+inspect.getfullargspec = functools.cache(inspect.getfullargspec)
 
 HERE = pathlib.Path(__file__).resolve().parent
 DEFAULTS = HERE.parent.parent / "src/auth/policy/defaults.rs"

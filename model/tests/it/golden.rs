@@ -3,9 +3,10 @@
 //! A golden log holds every entry that the tests of this crate applied at one commit, a history per test. A line is `# test name`, or
 //! `index term time payload digest`. See docs/internals/compatibility.md for how to record one.
 
-use std::{cell::RefCell, fmt::Write as _, fs::File, io::Write as _, path::Path, process};
+use std::{cell::RefCell, fs::File, io::Write as _, path::Path, process};
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use model::{Command, Entry, Fault, KeyRange, MemoryTables, Proposal, Tables, View, Visit, apply, command::RaiseVersion, version};
 use prost::Message;
 use sha2::{Digest, Sha256};
@@ -74,9 +75,7 @@ impl Recorder {
             self.replica = None;
             return;
         };
-        let mut line = format!("{} {} {} ", entry.index, entry.term, entry.at_ms);
-        entry.payload.iter().for_each(|byte| write!(line, "{byte:02x}").unwrap());
-        writeln!(self.file, "{line} {digest}").unwrap();
+        writeln!(self.file, "{} {} {} {} {digest}", entry.index, entry.term, entry.at_ms, HEXLOWER.encode(entry.payload)).unwrap();
     }
 }
 
@@ -96,11 +95,6 @@ pub(crate) fn record(entry: &Entry<'_>) {
     });
 }
 
-fn unhex(text: &str) -> Vec<u8> {
-    let nibble = |digit: u8| if digit < b'a' { digit - b'0' } else { digit - b'a' + 10 };
-    text.as_bytes().as_chunks().0.iter().map(|&[high, low]| nibble(high) << 4 | nibble(low)).collect()
-}
-
 /// Replays a log and returns the number of its entries, or a description of the first one that differs.
 fn replay(log: &str) -> Result<usize, String> {
     let (mut replica, mut test, mut entries) = (Replica::default(), "", 0);
@@ -110,7 +104,7 @@ fn replay(log: &str) -> Result<usize, String> {
             continue;
         }
         let [index, term, at_ms, payload, expected] = line.split(' ').collect::<Vec<_>>().try_into().unwrap();
-        let payload = unhex(payload);
+        let payload = HEXLOWER.decode(payload.as_bytes()).unwrap();
         let entry = Entry { index: index.parse().unwrap(), term: term.parse().unwrap(), at_ms: at_ms.parse().unwrap(), payload: &payload };
         let found = replica.apply(&entry);
         if found.as_deref() != Ok(expected) {

@@ -1,7 +1,6 @@
 //! Secrets are never stored in plain text, all members share the master key, and it can be rotated.
 
 use std::{
-    collections::HashMap,
     io::Read as _,
     path::{Path, PathBuf},
     sync::atomic::{AtomicBool, Ordering},
@@ -23,17 +22,12 @@ fn files(directory: &Path, all: &mut Vec<(PathBuf, Vec<u8>)>) {
     }
 }
 
-/// Returns the files below a directory that contain any of the needles, each at least eight bytes long.
+/// Returns the files below a directory that contain any of the needles.
 fn holding(directory: &Path, needles: &[&[u8]]) -> Vec<String> {
-    let mut by_head: HashMap<&[u8], Vec<&[u8]>> = HashMap::new();
-    for needle in needles {
-        by_head.entry(&needle[..8]).or_default().push(needle);
-    }
-    let at = |bytes: &[u8], head: &[u8]| by_head.get(head).is_some_and(|found| found.iter().any(|needle| bytes.starts_with(needle)));
-    let holds = |bytes: &[u8]| bytes.windows(8).enumerate().any(|(place, head)| at(&bytes[place..], head));
+    let searcher = aho_corasick::AhoCorasick::new(needles).unwrap();
     let mut all = Vec::new();
     files(directory, &mut all);
-    all.into_iter().filter(|(_, bytes)| holds(bytes)).map(|(path, _)| path.display().to_string()).collect()
+    all.into_iter().filter(|(_, bytes)| searcher.is_match(bytes)).map(|(path, _)| path.display().to_string()).collect()
 }
 
 /// Returns the files below a directory that contain any of the texts.

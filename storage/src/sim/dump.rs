@@ -42,7 +42,7 @@ pub(crate) fn rows(stream: Vec<u8>) -> Result<Rows, Error> {
             if length > stream.len() { Err(torn()) } else { Ok(stream.split_to(length)) }
         };
         let (key, value) = (part()?, part()?);
-        rows.family_mut(family).insert(Bytes::copy_from_slice(&key), Cell::new(&value));
+        rows.family_mut(family).insert_mut(Bytes::copy_from_slice(&key), Cell::new(&value));
     }
     Ok(rows)
 }

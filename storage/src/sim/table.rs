@@ -1,10 +1,11 @@
 //! The data of one simulated engine: visible rows, durable rows, and the batches in between.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use model::Visit;
+use rpds::RedBlackTreeMapSync;
 use tokio::time::Instant;
 
 use crate::batch::{Batch, Change};
@@ -52,22 +53,25 @@ fn flip(value: &Bytes, bit: u32) -> Bytes {
     bytes.into()
 }
 
+/// A persistent map, because each view keeps a copy.
+type Cells = RedBlackTreeMapSync<Bytes, Cell>;
+
 /// The rows of both families.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rows {
-    meta: BTreeMap<Bytes, Cell>,
-    rows: BTreeMap<Bytes, Cell>,
+    meta: Cells,
+    rows: Cells,
 }
 
 impl Rows {
-    pub(crate) fn family(&self, family: Family) -> &BTreeMap<Bytes, Cell> {
+    pub(crate) fn family(&self, family: Family) -> &Cells {
         match family {
             Family::Meta => &self.meta,
             Family::Rows => &self.rows,
         }
     }
 
-    pub(crate) fn family_mut(&mut self, family: Family) -> &mut BTreeMap<Bytes, Cell> {
+    pub(crate) fn family_mut(&mut self, family: Family) -> &mut Cells {
         match family {
             Family::Meta => &mut self.meta,
             Family::Rows => &mut self.rows,
@@ -78,17 +82,17 @@ impl Rows {
         for change in batch.changes() {
             match change {
                 Change::Put { family, key, value } => {
-                    self.family_mut(family).insert(Bytes::copy_from_slice(key), Cell::new(value));
+                    self.family_mut(family).insert_mut(Bytes::copy_from_slice(key), Cell::new(value));
                 }
                 Change::Delete { family, key } => {
-                    self.family_mut(family).remove(key);
+                    self.family_mut(family).remove_mut(key);
                 }
                 Change::DeleteRange { family, start, end } => {
                     let range = Range { start, end: Some(end), reverse: false };
                     let rows = self.family_mut(family);
                     let gone: Vec<Bytes> = rows.range::<[u8], _>(range.bounds()).map(|(key, _)| key.clone()).collect();
                     for key in gone {
-                        rows.remove(&key);
+                        rows.remove_mut(&key);
                     }
                 }
             }

@@ -1,24 +1,46 @@
 //! Formatters and linters. Warnings are errors, and so is a linter that cannot be installed.
 
-use anyhow::Result;
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use serde_json::Value;
 
 use super::sources;
 use crate::{cargo, command::which, files, install, steps::Steps};
 
 pub(crate) fn all(steps: &Steps) -> Result<()> {
     scripts(steps)?;
-    rust(steps)
+    formatting(steps)?;
+    clippy(steps)
 }
 
-pub(crate) fn rust(steps: &Steps) -> Result<()> {
-    let with = |component: &str, command: &str, arguments: &[&str]| {
-        if !cmd!("cargo {command} --version").succeeds() && which("rustup").is_some() {
-            cmd!("rustup component add {component}").run()?;
-        }
-        cargo::dev(&[command])?.args(arguments).run()
-    };
-    steps.require("formatting", || with("rustfmt", "fmt", &["--all", "--", "--check"]))?;
-    steps.require("clippy", || with("clippy", "clippy", &["--workspace", "--all-targets", "--locked", "--", "-D", "warnings"]))
+fn install_component(component: &str, program: &str) -> Result<()> {
+    if !cmd!("{program} --version").succeeds() && which("rustup").is_some() {
+        cmd!("rustup component add {component}").run()?;
+    }
+    cmd!("{program} --version").run()
+}
+
+pub(crate) fn formatting(steps: &Steps) -> Result<()> {
+    steps.require("formatting", || {
+        install_component("rustfmt", "rustfmt")?;
+        cargo::dev(&["fmt", "--all", "--", "--check"])?.run()
+    })
+}
+
+/// Builds the tests of every target, which clippy compiles (`templates/rustc-for-tests`), and fails on any warning.
+pub(crate) fn clippy(steps: &Steps) -> Result<()> {
+    steps.require("building the tests, with clippy", || {
+        install_component("clippy", "clippy-driver")?;
+        let build = || cargo::dev(&["test", "--workspace", "--all-targets", "--no-run", "--locked"]);
+        build()?.run()?;
+        // Cargo repeats the warnings of the crates that it need not compile again.
+        let messages = build()?.args(["--message-format=json"]).read()?;
+        let rendered = |line| Some(serde_json::from_str::<Value>(line).ok()?["message"]["rendered"].as_str()?.to_owned());
+        let warnings = BTreeSet::from_iter(messages.lines().filter_map(rendered));
+        ensure!(warnings.is_empty(), "{}warnings are errors", String::from_iter(warnings));
+        Ok(())
+    })
 }
 
 pub(crate) fn scripts(steps: &Steps) -> Result<()> {

@@ -1,6 +1,6 @@
 //! Runs Rust tests with nextest, as `.config/nextest.toml` says.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use serde_json::Value;
 
 use crate::{
@@ -27,15 +27,19 @@ fn program() -> Result<String> {
     Ok(root + "/bin/cargo-nextest")
 }
 
-/// The log gets the output of passing tests, which may have skipped themselves, and the names of those with `#[ignore]`.
+/// The log gets the output of passing tests, which may have skipped themselves, and the reasons of those with `#[ignore]`.
 pub(super) fn run(selection: &[&str], variables: &Variables) -> Result<()> {
     let program = program()?;
     let nextest = |command: &str| cargo::for_dev(cmd!("{program} nextest {command} --workspace --locked --color never"));
     let list = nextest("list")?.args(["--run-ignored", "only", "--message-format", "json"]).args(selection).read_verbosely()?;
     let list: Value = serde_json::from_str(&list)?;
-    for (binary, suite) in list["rust-suites"].as_object().into_iter().flatten() {
-        let ignored = suite["testcases"].as_object().into_iter().flatten().filter(|(_, test)| test["filter-match"]["status"] == "matches");
-        ignored.for_each(|(name, _)| say!("test ... ignored: {binary} {name} has #[ignore]"));
+    for suite in list["rust-suites"].as_object().into_iter().flat_map(|suites| suites.values()) {
+        let binary = suite["binary-path"].as_str().context("nextest lists a suite without its binary")?;
+        let tests = suite["testcases"].as_object().into_iter().flatten();
+        for (name, _) in tests.filter(|(_, test)| test["filter-match"]["status"] == "matches") {
+            // nextest does not know the reason. The binary prints it instead of running the test.
+            cmd!("{binary} --exact {name}").run()?;
+        }
     }
     nextest("run")?.args(["--success-output", "immediate", "--no-output-indent"]).args(selection).envs(variables).run()
 }

@@ -23,7 +23,7 @@ const OTHERS: &str = "not (binary(=drivers-it) | test(real_cloud))";
 
 pub(crate) fn check() -> Result<()> {
     let steps = Steps::new(skips::CHECK);
-    side_by_side(|| lint::rust(&steps).and_then(|()| build_tests(&steps)), || lint::scripts(&steps))?;
+    side_by_side(|| lint::formatting(&steps).and_then(|()| lint::clippy(&steps)), || lint::scripts(&steps))?;
     steps.run("tests", || {
         say!("SKIPPED: each test that takes long or starts members; `make test` runs it");
         nextest::run(&["--profile", "quick"], &vec![("JEROBOAM_TEST_DOCKER", "none".to_owned())])
@@ -36,7 +36,7 @@ pub(crate) fn test() -> Result<()> {
     let (_keystone, variables) = lint_and_build(&steps, &["jeroboam", "testkit", "sequences", "simulate", "chaos"])?;
     let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
     steps.run("tests", || nextest::run(&[], &variables))?;
-    examples_and_manual(&steps)?;
+    manual(&steps)?;
     sequence_sample(&steps, &["--seconds", "60"])?;
     simulations(&steps, 20, |command| command)?;
     steps.run("chaos: failover, durability, real containers", || {
@@ -58,6 +58,7 @@ pub(crate) fn full(selection: &[&str]) -> Result<()> {
 fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
     // First, because it is the quickest of the steps that `make test` lacks, and any comment can break it.
     steps.run("the developers' manual", docs::rustdoc)?;
+    steps.run("examples in the API docs", || cargo::dev(&["test", "--workspace", "--doc", "--locked"])?.run())?;
     steps.run("licenses, duplicates and advisories", dependencies::check)?;
     steps.run("planted bugs", || planted(&[]))?;
     steps.prepare("a member with fault points", cargo::build_faulty)?;
@@ -92,7 +93,7 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
         let variables = vec![("JEROBOAM_TEST_NODES", "1".to_owned())];
         nextest::run(&["on_real_nodes"], &variables)
     })?;
-    examples_and_manual(steps)?;
+    manual(steps)?;
     steps.run("the web console in Chromium", || integrations::console(&["pages", "dev", "keystone"]))?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
     installations(steps)?;
@@ -151,17 +152,13 @@ fn installations(steps: &Steps) -> Result<()> {
     ["deb", "image"].into_iter().try_for_each(install)
 }
 
-fn build_tests(steps: &Steps) -> Result<()> {
-    steps.prepare("building the tests", || cargo::dev(&["test", "--workspace", "--no-run", "--locked"])?.run())
-}
-
 /// Also starts Keystone, and returns its variables. Everything but Cargo runs beside the builds, which often leave a core idle.
 fn lint_and_build(steps: &Steps, programs: &[&str]) -> Result<(Cleanup<'static>, Variables)> {
     let (keystone, mut cleanup) = (Keystone::shared()?, Cleanup::default());
     let build = || {
-        lint::rust(steps)?;
-        steps.prepare("building", || cargo::build(programs))?;
-        build_tests(steps)
+        lint::formatting(steps)?;
+        lint::clippy(steps)?;
+        steps.prepare("building", || cargo::build(programs))
     };
     side_by_side(build, || {
         lint::scripts(steps)?;
@@ -189,8 +186,7 @@ fn tests_on_clusters(steps: &Steps, mut variables: Variables) -> Result<()> {
     steps.run("the drivers on Kubernetes and Swarm", || nextest::run(&["-E", ON_CLUSTERS], &variables))
 }
 
-fn examples_and_manual(steps: &Steps) -> Result<()> {
-    steps.run("examples in the API docs", || cargo::dev(&["test", "--workspace", "--doc", "--locked"])?.run())?;
+fn manual(steps: &Steps) -> Result<()> {
     steps.run("the manual: links and quickstart", || docs::check(&[]))
 }
 

@@ -184,23 +184,18 @@ impl Fixture {
         self.last("well", Duration::from_secs(2)).await;
     }
 
-    async fn trouble(&mut self, name: &'static str, fault: Fault) {
-        self.load.cloud.cloud(|cloud| cloud.faults.inject(Service::Keystone, fault));
+    /// Without a fault, Keystone is killed.
+    async fn trouble(&mut self, name: &'static str, fault: Option<Fault>) {
+        match fault {
+            Some(fault) => self.load.cloud.cloud(|cloud| cloud.faults.inject(Service::Keystone, fault)),
+            None => self.load.cloud.listener().set_open(false),
+        }
         self.last(name, Duration::from_secs(6)).await;
-        self.load.cloud.cloud(|cloud| cloud.faults.clear());
-        self.well(if fault == Fault::HANG { AFTER_SILENCE } else { AFTER }).await;
-    }
-
-    async fn troubles(&mut self) {
-        self.well(AFTER).await;
-        self.load.cloud.listener().set_open(false);
-        self.last("killed", Duration::from_secs(6)).await;
-        self.load.cloud.listener().set_open(true);
-        self.well(AFTER).await;
-        self.trouble("slow (2 s)", Fault::Slow(SLOW)).await;
-        self.trouble("garbage", Fault::Body("<html><body>Back soon</body></html>")).await;
-        self.trouble("failing", Fault::Error(500, "no database")).await;
-        self.trouble("silent", Fault::HANG).await;
+        match fault {
+            Some(_) => self.load.cloud.cloud(|cloud| cloud.faults.clear()),
+            None => self.load.cloud.listener().set_open(true),
+        }
+        self.well(if fault == Some(Fault::HANG) { AFTER_SILENCE } else { AFTER }).await;
     }
 }
 
@@ -242,18 +237,33 @@ fn expected(phase: &str, kind: &str) -> &'static [&'static str] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keystone_outage_serves_cached_tokens_and_asks_others_to_retry() {
+    // Three Keystones at once, because the phases take real time.
+    tokio::join!(
+        outages(&[("killed", None), ("slow (2 s)", Some(Fault::Slow(SLOW)))]),
+        outages(&[
+            ("garbage", Some(Fault::Body("<html><body>Back soon</body></html>"))),
+            ("failing", Some(Fault::Error(500, "no database")))
+        ]),
+        outages(&[("silent", Some(Fault::HANG))]),
+    );
+}
+
+async fn outages(faults: &[(&'static str, Option<Fault>)]) {
     let mut bed = bed().await;
     let mut clients = JoinSet::new();
     let known = (0..KNOWN).map(Kind::Known);
     for kind in known.chain([Kind::New, Kind::MadeUp, Kind::Nobody]) {
         clients.spawn(Arc::clone(&bed.load).go_on(kind));
     }
-    bed.troubles().await;
+    bed.well(AFTER).await;
+    for (name, fault) in faults {
+        bed.trouble(name, *fault).await;
+    }
     bed.load.ended.store(true, Ordering::Relaxed);
     let mut table = table(&bed.phases, clients.join_all().await);
     let text = printed(&mut table);
     println!("{text}");
-    for phase in ["well", "killed", "slow (2 s)", "garbage", "failing", "silent"] {
+    for phase in faults.iter().map(|(name, _)| *name).chain(["well"]) {
         for kind in ["known", "new", "made up", "none"] {
             let Some(came) = table.get_mut(&(phase, kind)) else { panic!("{phase}: nothing came with {kind}\n{text}") };
             let got: Vec<&str> = came.statuses.keys().map(String::as_str).collect();
