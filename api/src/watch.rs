@@ -115,7 +115,11 @@ impl MediaType for EventStream {
 
 /// Formats an event. `data` is JSON, which has no raw line break, so a user's text cannot forge an event.
 pub(crate) fn sse_event(name: &str, id: Option<String>, data: &dyn Display) -> String {
-    format!("{}event: {name}\ndata: {data}\n\n", id.map(|id| format!("id: {id}\n")).unwrap_or_default())
+    sse_parts(name, id.as_deref(), &data.to_string()).collect()
+}
+
+fn sse_parts<'a>(name: &'a str, id: Option<&'a str>, data: &'a str) -> impl Iterator<Item = &'a str> {
+    id.into_iter().flat_map(|id| ["id: ", id, "\n"]).chain(["event: ", name, "\ndata: ", data, "\n\n"])
 }
 
 /// `GET /v1/jeroboam/watch?after=`
@@ -251,7 +255,7 @@ impl Watch {
         let mut text = String::new();
         for event in events.iter().filter(|event| !self.cursor.passed(event)) {
             if let Some((name, data)) = self.message(event) {
-                text.push_str(&sse_event(&name, Some(event.place()), &data));
+                text.extend(sse_parts(&name, Some(&event.place()), &data));
             }
         }
         if !text.is_empty() {

@@ -39,10 +39,12 @@ pub(crate) fn align(root: &str, record: &str) -> Result<()> {
         let includes: String = changed.map(|path| format!("{}\")\n", files::base_name(path))).collect();
         let including =
             git(&["grep", "--untracked", "-lF", "-f-", "--", "*.rs"]).input(includes + "include_nothing!\n").read().unwrap_or_default();
+        // The same holds for the settings of Clippy, which compiles the tests of every package.
+        let has_same_lints = sources().all(|source| source.0 != "clippy.toml" || times.contains_key(&source));
         files::write(record, "")?;
         let now = fs::metadata(record)?.modified()?;
         for source @ (path, _) in sources() {
-            let is_current = including.lines().all(|other| other != path);
+            let is_current = has_same_lints && including.lines().all(|other| other != path);
             let time = times.get(&source).filter(|_| is_current).copied().unwrap_or(now);
             File::open(format!("{root}/{path}"))?.set_modified(time).with_context(|| format!("failed to set the time of {path}"))?;
         }
@@ -87,5 +89,7 @@ mod tests {
         assert_eq!(aligned("first"), [false; 4], "within one checkout, Cargo decides");
         assert_eq!(aligned("second"), [false, true, true, true]);
         assert_eq!(aligned("first"), [false, true, true, true], "its files are older than the other checkout's build");
+        files::write(&format!("{base}/second/clippy.toml"), "").unwrap();
+        assert_eq!(aligned("second"), [true; 4]);
     }
 }

@@ -74,7 +74,7 @@ struct Task {
 const TASKS: &[Task] = &[
     Task { usage: "demo", duration: "1 min", summary: "three members run a container; the leader is killed, and nothing is lost",
         needs: &[Compilers, Docker], run: |_| integrations::demo() },
-    Task { usage: "lint", duration: "1 min", summary: "formatters and linters, with warnings as errors",
+    Task { usage: "lint", duration: "1 min", summary: "formatters and linters, with warnings as errors; compiles the tests",
         needs: &[Compilers], run: |_| lint::all(&Steps::new(&[])) },
     Task { usage: "deny", duration: "1 min", summary: "the dependencies' licenses, duplicates, sources and security advisories",
         needs: &[Packages(&["git"])], run: |_| dependencies::check() },

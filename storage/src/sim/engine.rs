@@ -166,7 +166,7 @@ impl Engine for SimEngine {
 
 struct SimView {
     engine: SimEngine,
-    rows: Arc<Rows>,
+    rows: Rows,
 }
 
 impl EngineView for SimView {

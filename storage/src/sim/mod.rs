@@ -160,7 +160,7 @@ impl SimDisk {
         if let Some(cell) = table.durable.family_mut(family).get_mut(key) {
             cell.corrupt(bit);
         }
-        let seen = Arc::make_mut(&mut table.now).family_mut(family).get_mut(key);
+        let seen = table.now.family_mut(family).get_mut(key);
         seen.map(|cell| cell.corrupt(bit)).is_some()
     }
 

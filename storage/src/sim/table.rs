@@ -1,7 +1,6 @@
 //! The data of one simulated engine: visible rows, durable rows, and the batches in between.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use model::Visit;
@@ -123,8 +122,8 @@ impl Rows {
 /// One engine.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
-    /// The visible rows. Shared with views, and copied on write.
-    pub(crate) now: Arc<Rows>,
+    /// The visible rows.
+    pub(crate) now: Rows,
     /// The durable rows.
     pub(crate) durable: Rows,
     /// Batches that are not durable yet, oldest first.
@@ -140,14 +139,14 @@ pub(crate) struct Table {
 impl Table {
     /// Creates an engine whose rows are all durable.
     pub(crate) fn of(rows: Rows) -> Self {
-        Self { now: Arc::new(rows.clone()), durable: rows, ..Self::default() }
+        Self { now: rows.clone(), durable: rows, ..Self::default() }
     }
 
     /// Makes a batch visible.
     pub(crate) fn submit(&mut self, batch: Batch) {
         self.counters.record_batch(batch.size());
         self.counters.writes += 1;
-        Arc::make_mut(&mut self.now).apply(&batch);
+        self.now.apply(&batch);
         self.waiting.push_back(batch);
         self.submitted += 1;
     }

@@ -237,18 +237,17 @@ fn expected(phase: &str, kind: &str) -> &'static [&'static str] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keystone_outage_serves_cached_tokens_and_asks_others_to_retry() {
-    // Three Keystones at once, because the phases take real time.
+    // One Keystone for each fault, because the phases take real time.
     tokio::join!(
-        outages(&[("killed", None), ("slow (2 s)", Some(Fault::Slow(SLOW)))]),
-        outages(&[
-            ("garbage", Some(Fault::Body("<html><body>Back soon</body></html>"))),
-            ("failing", Some(Fault::Error(500, "no database")))
-        ]),
-        outages(&[("silent", Some(Fault::HANG))]),
+        outage("killed", None),
+        outage("slow (2 s)", Some(Fault::Slow(SLOW))),
+        outage("garbage", Some(Fault::Body("<html><body>Back soon</body></html>"))),
+        outage("failing", Some(Fault::Error(500, "no database"))),
+        outage("silent", Some(Fault::HANG)),
     );
 }
 
-async fn outages(faults: &[(&'static str, Option<Fault>)]) {
+async fn outage(name: &'static str, fault: Option<Fault>) {
     let mut bed = bed().await;
     let mut clients = JoinSet::new();
     let known = (0..KNOWN).map(Kind::Known);
@@ -256,14 +255,12 @@ async fn outages(faults: &[(&'static str, Option<Fault>)]) {
         clients.spawn(Arc::clone(&bed.load).go_on(kind));
     }
     bed.well(AFTER).await;
-    for (name, fault) in faults {
-        bed.trouble(name, *fault).await;
-    }
+    bed.trouble(name, fault).await;
     bed.load.ended.store(true, Ordering::Relaxed);
     let mut table = table(&bed.phases, clients.join_all().await);
     let text = printed(&mut table);
     println!("{text}");
-    for phase in faults.iter().map(|(name, _)| *name).chain(["well"]) {
+    for phase in [name, "well"] {
         for kind in ["known", "new", "made up", "none"] {
             let Some(came) = table.get_mut(&(phase, kind)) else { panic!("{phase}: nothing came with {kind}\n{text}") };
             let got: Vec<&str> = came.statuses.keys().map(String::as_str).collect();

@@ -103,6 +103,11 @@ async fn cinder_volume_is_created_found_and_deleted(cloud: Cloud) {
     let (session, word) = (cloud.user("demo"), word());
     let Some(before) = there(cinder::marked(&session, "jeroboam-cluster", &word).await) else { return };
     assert_eq!(before, []);
+    let limits: Value = session.get(Target::CINDER, "/limits").await.unwrap();
+    for (limit, used) in [("maxTotalVolumes", "totalVolumesUsed"), ("maxTotalVolumeGigabytes", "totalGigabytesUsed")] {
+        let [limit, used] = [limit, used].map(|name| limits["limits"]["absolute"][name].as_i64().unwrap());
+        assert!(limit == -1 || used < limit, "{limits}");
+    }
     let marks = BTreeMap::from([("jeroboam-cluster".to_owned(), word.clone())]);
     let spec = Spec { name: &word, size: 1, volume_type: None, zone: None, marks: &marks };
     let made = cinder::create(&session, spec).await.unwrap();

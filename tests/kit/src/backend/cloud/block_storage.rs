@@ -84,7 +84,6 @@ impl Cloud {
                 Ok(volume) => done(202, Value::Null, Outcome::Removed, text(volume, "name").to_owned()),
                 Err(refusal) => *refusal,
             },
-            ("GET", ["types"]) => looked(json!({"volume_types": [{"id": TYPE, "name": TYPE}]})),
             ("GET", ["limits"]) => looked(json!({"limits": {"absolute": {
                 "maxTotalVolumes": -1, "totalVolumesUsed": self.resources.list("volumes").len(),
                 "maxTotalVolumeGigabytes": quota, "totalGigabytesUsed": used(self),
