@@ -16,7 +16,6 @@ use model::{
     peer::{
         Ended, ExecuteRequest, Grant, GrantRequest, Granted, LogsRequest, ObserveClusterRequest, ObserveClusterResponse,
         ObserveContainerRequest, ObserveContainerResponse, Obstacles, Output, OwnershipStatus, PodLogsRequest, ReleaseRequest,
-        StandbyRequest,
         join::{JoinRequest, JoinResponse},
         method,
         plan::{PlanRequest, PlanResponse, Question},
@@ -26,10 +25,7 @@ use model::{
 };
 use prost::Message;
 use raft::{ByteStream, CallHandler, Refused, handle::SharedView};
-use tokio::{
-    sync::watch,
-    time::{Instant, timeout},
-};
+use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::{
@@ -56,8 +52,6 @@ pub(crate) struct PeerService {
     pub(crate) grants: Arc<Grants>,
     pub(crate) handles: Arc<WorkerHandles>,
     pub(crate) tunnels: Arc<Tunnels>,
-    /// The clusters of the leader's latest request for standby polls.
-    pub(crate) standby: watch::Sender<Vec<ClusterId>>,
     pub(crate) sessions: Arc<Sessions>,
 }
 
@@ -67,7 +61,6 @@ impl CallHandler for PeerService {
         match name {
             method::GRANT => self.grant(from, decode(body)?).await.map(encode),
             method::RELEASE => self.release(decode(body)?).map(|()| Bytes::new()),
-            method::STANDBY => self.stand_by(from, decode(body)?).map(|()| Bytes::new()),
             method::STATUS => Ok(encode(self.status())),
             method::PLAN => self.plan(&decode(body)?).await.map(encode),
             method::REBALANCE => self.rebalance().await.map(encode),
@@ -124,14 +117,6 @@ impl PeerService {
         self.shared.metrics.granted(true);
         let lease_ms = u64::try_from(self.shared.settings.lease.as_millis()).unwrap_or(u64::MAX);
         Ok(Grant { index, lease_ms })
-    }
-
-    fn stand_by(&self, from: MemberId, request: StandbyRequest) -> Result<(), Refused> {
-        if self.shared.handle.leadership().borrow().leader != Some(from) {
-            return Err(Refused::transient(format!("member {from} is not the leader")));
-        }
-        self.standby.send_replace(request.clusters);
-        Ok(())
     }
 
     /// Accepts the leader's request for a handover. The worker releases the cluster once no step is running.

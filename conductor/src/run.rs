@@ -5,10 +5,7 @@ use std::sync::Arc;
 use drivers_core::{Registry, ledger::LedgerHandle};
 use model::id::ClusterId;
 use raft::{CallHandler, Handle, platform::RandomSource};
-use tokio::{
-    sync::{Notify, watch},
-    task::JoinSet,
-};
+use tokio::{sync::Notify, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -22,7 +19,7 @@ use crate::{
     outbox::{self, Sink},
     ownership::{balancer, grants::Grants, lease::Lease, renew, stale_health},
     reconcile::{
-        poll_limiter::PollLimiter, report, standby::Standby, startup_throttle::StartupThrottle, supervisor::Supervisor, watches::Watches,
+        poll_limiter::PollLimiter, report, startup_throttle::StartupThrottle, supervisor::Supervisor, watches::Watches,
         worker_handle::WorkerHandles,
     },
     rpc::PeerService,
@@ -41,7 +38,6 @@ pub struct Conductor {
     handles: Arc<WorkerHandles>,
     sinks: Vec<Arc<dyn Sink>>,
     tunnels: Arc<Tunnels>,
-    standby: watch::Sender<Vec<ClusterId>>,
 }
 
 impl Conductor {
@@ -60,7 +56,7 @@ impl Conductor {
         };
         let ledger = LedgerHandle::new(Arc::new(store));
         let shared = Arc::new(Shared { handle, registry, settings, rng, lease, metrics, credentials, ledger, spared, polls });
-        Self { shared, grants, handles: Arc::default(), sinks: Vec::new(), tunnels, standby: watch::Sender::default() }
+        Self { shared, grants, handles: Arc::default(), sinks: Vec::new(), tunnels }
     }
 
     /// Sets the sinks that receive every event while this member is the leader. All members should have the same.
@@ -87,7 +83,6 @@ impl Conductor {
             grants: Arc::clone(&self.grants),
             handles: Arc::clone(&self.handles),
             tunnels: self.tunnels(),
-            standby: self.standby.clone(),
             sessions: Arc::default(),
         })
     }
@@ -121,9 +116,7 @@ impl Conductor {
         let (shared, handles, watches) =
             (Arc::clone(&self.shared), Arc::clone(&self.handles), Arc::new(Watches::new(self.shared.settings.watches)));
         parts.spawn(Arc::clone(&watches).run(Arc::clone(&shared), Arc::clone(&handles), last.clone()));
-        let standby = Arc::new(Standby::new(Arc::clone(&shared), Arc::clone(&handles), Arc::clone(&watches)));
-        parts.spawn(until(leaving.clone(), Arc::clone(&standby).run(self.standby.subscribe())));
-        let supervisor = Supervisor { shared, handles, reports, standby, throttle: StartupThrottle::default(), watches, renew_now };
+        let supervisor = Supervisor { shared, handles, reports, throttle: StartupThrottle::default(), watches, renew_now };
         let mut workers: JoinSet<Result<(), Error>> = JoinSet::new();
         workers.spawn(supervisor.run(park.clone()));
 

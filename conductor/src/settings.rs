@@ -22,8 +22,6 @@ pub struct Settings {
     pub looks: (Duration, Duration),
     /// The most engines whose events this member watches. Clusters on further ones are only polled.
     pub watches: usize,
-    /// The fewest clusters of a silent member for which their successors poll them before its lease has expired.
-    pub standby_min: u64,
     /// Time without a polling owner after which a cluster's health becomes unknown.
     pub unseen: Duration,
     /// Concurrent container operations per cluster.
@@ -67,7 +65,6 @@ impl Default for Settings {
             resync: Duration::from_secs(30),
             looks: (Duration::from_secs(10), Duration::from_secs(60)),
             watches: 8192,
-            standby_min: 1000,
             unseen: Duration::from_secs(60),
             concurrency: 8,
             attempts: 20,

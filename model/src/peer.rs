@@ -24,8 +24,6 @@ pub mod method {
     pub const GRANT: &str = "lease.grant";
     /// [`super::ReleaseRequest`] → nothing; the leader asks the owner to finish or park its step and release the cluster.
     pub const RELEASE: &str = "ownership.release";
-    /// [`super::StandbyRequest`] → nothing; from the leader to any member.
-    pub const STANDBY: &str = "ownership.standby";
     /// [`super::StatusRequest`] → [`super::OwnershipStatus`]; to any member, about itself.
     pub const STATUS: &str = "ownership.status";
     /// [`super::plan::PlanRequest`] → [`super::plan::PlanResponse`]; to the leader.
@@ -83,14 +81,6 @@ pub struct ReleaseRequest {
     /// `Drain`, `Balance` or `Pinned`.
     #[prost(enumeration = "Reason", tag = "3")]
     pub reason: i32,
-}
-
-/// The leader asks a member to poll the clusters that it will probably inherit. This replaces the previous request.
-#[derive(Clone, PartialEq, Message)]
-pub struct StandbyRequest {
-    /// The clusters; none ends the polls.
-    #[prost(message, repeated, tag = "1")]
-    pub clusters: Vec<ClusterId>,
 }
 
 /// A lease from the leader. It runs from when the member *sent* its request, and covers the clusters that the state at `index` assigns to

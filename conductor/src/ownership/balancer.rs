@@ -37,7 +37,6 @@ use crate::{
         grants::Grants,
         handover::Handovers,
         plan::{Candidate, Goal, LeaseStatus, Plan},
-        successors::Successors,
     },
     shared::Shared,
 };
@@ -107,13 +106,8 @@ async fn term(shared: &Shared, leader: &LeaderTerm<'_>) {
 
 async fn run_loop(shared: &Shared, leader: &LeaderTerm<'_>) -> Result<(), TaskError> {
     let mut changes = shared.handle.changes();
-    let mut balancer = Balancer {
-        cache: StateCache::default(),
-        handovers: Handovers::default(),
-        successors: Successors::default(),
-        balanced: Instant::now(),
-        balancing: None,
-    };
+    let mut balancer =
+        Balancer { cache: StateCache::default(), handovers: Handovers::default(), balanced: Instant::now(), balancing: None };
     balancer.cache.reload(&*shared.fresh_view().await?)?;
     loop {
         balancer.plan_and_apply(shared, leader).await?;
@@ -127,7 +121,6 @@ async fn run_loop(shared: &Shared, leader: &LeaderTerm<'_>) -> Result<(), TaskEr
 struct Balancer {
     cache: StateCache,
     handovers: Handovers,
-    successors: Successors,
     /// Time of the last balance check.
     balanced: Instant,
     /// The goal of the balancing in progress.
@@ -195,8 +188,6 @@ impl Balancer {
         let patience = shared.settings.lease + shared.settings.margin;
         let clusters = self.cache.entries(patience);
         let mut plan = clusters.plan(&candidates, goal);
-        self.successors.prefer(&mut plan, &candidates);
-        self.successors.update(shared, leader.grants, clusters, &candidates, &plan);
         // A silent member's future load is unknown, so balancing cannot be declared complete.
         let silent = candidates.iter().any(|candidate| candidate.lease_status == LeaseStatus::Silent);
         if goal >= Goal::Bounded && !plan.balances() && !plan.recovers() && !silent {

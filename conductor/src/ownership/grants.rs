@@ -140,16 +140,6 @@ impl Grants {
         })
     }
 
-    /// Whether a member has missed a renewal, but is not lost yet. Members renew four times per lease, and at once with a new leader.
-    pub fn is_overdue(&self, member: MemberId) -> bool {
-        self.locked(|inner| {
-            inner.as_ref().is_some_and(|term| match term.last.get(&member) {
-                Some(last) => !last.suspect && last.at.elapsed() >= self.lease / 3,
-                None => term.since.elapsed() >= self.lease / 10,
-            })
-        })
-    }
-
     /// Lets a lost member request leases again, once its clusters are reassigned or there is nothing to reassign.
     pub fn readmit(&self, member: MemberId) {
         self.locked(|inner| {

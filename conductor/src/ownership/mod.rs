@@ -10,7 +10,7 @@
 //! bugs that break it; each has a comment at the line that prevents it.
 //!
 //! Reading order: `plan`, `grants`, `lease`, `renew`, `cluster_index`, `cluster_counts`, `cache`, `candidates`, `handover`,
-//! `successors`, `balancer`, `preview`, `stale_health`.
+//! `balancer`, `preview`, `stale_health`.
 
 pub mod plan;
 
@@ -29,8 +29,6 @@ pub(crate) mod cache;
 pub(crate) mod candidates;
 
 pub(crate) mod handover;
-
-pub(crate) mod successors;
 
 pub(crate) mod balancer;
 

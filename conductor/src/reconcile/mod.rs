@@ -7,13 +7,13 @@
 //! ends. Operations on different containers run concurrently, those on one container in order.
 //!
 //! *The owner polls* a cluster (`poller`), at an adaptive interval (`poll_schedule`). Engine events (`watches`) bring a poll forward
-//! but never replace one. Another member polls only when it is about to inherit the cluster (`standby`).
+//! but never replace one.
 //!
 //! *A step* (`step`) records its intent, checks the lease, calls the backend and records the outcome, all under the epoch. A later owner
 //! continues from the recorded intent.
 //!
 //! Reading order: `next`, `in_doubt`, `retry`, `poll_schedule`, `cluster_view`, `step`, `worker`, `poller`, `poll`, `diff`, `sweep`,
-//! `baseline`, `healer`, `repairer`, `report`, `startup_throttle`, `poll_limiter`, `watches`, `standby`, `supervisor`.
+//! `baseline`, `healer`, `repairer`, `report`, `startup_throttle`, `poll_limiter`, `watches`, `supervisor`.
 
 pub mod next;
 
@@ -56,7 +56,5 @@ pub(crate) mod startup_throttle;
 pub(crate) mod poll_limiter;
 
 pub(crate) mod watches;
-
-pub(crate) mod standby;
 
 pub(crate) mod supervisor;

@@ -36,8 +36,6 @@ pub(crate) struct PollResult {
     pub(super) lists_all: bool,
     pub(super) containers: Option<Vec<ObservedContainer>>,
     pub(super) workloads: Option<Vec<ObservedWorkload>>,
-    /// Whether a listing has failed, other than by a refusal.
-    pub(super) is_partial: bool,
     /// The provisioner's nodes, if [`ClusterView::needs_node_status`].
     pub(super) kept: Option<Vec<ObservedNode>>,
     /// The provisioner's part of the health.
@@ -75,12 +73,12 @@ impl PollResult {
     }
 }
 
-/// Polls the cluster; `None` if it has no endpoint yet. Without an `epoch`, nothing is written to the log.
-pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: Option<u64>) -> Result<Option<PollResult>, TaskError> {
+/// Polls the cluster; `None` if it has no endpoint yet.
+pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64) -> Result<Option<PollResult>, TaskError> {
     let Some(provisioned) = cluster_view.provisioned() else { return Ok(None) };
     let before = shared.reading().await?;
     let condition = match shared.registry.provisioner(&cluster_view.desired) {
-        Ok(provisioner) => provisioner.condition(epoch, &cluster_view.desired).await,
+        Ok(provisioner) => provisioner.condition(Some(epoch), &cluster_view.desired).await,
         Err(_) => Ok(None),
     };
     let condition = condition.unwrap_or_else(|error| {
@@ -95,7 +93,6 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: Opti
                 lists_all: false,
                 containers: None,
                 workloads: None,
-                is_partial: true,
                 kept: None,
                 condition,
                 provisioned: None,
@@ -106,7 +103,6 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: Opti
     // An engine that lacks containers or workloads refuses that listing without a network call.
     let (seen, containers) = status_and_containers(&*engine, cluster_view.cluster.id).await;
     let workloads = if seen.is_ok() { Some(bounded(engine.workloads(cluster_view.cluster.id)).await) } else { None };
-    let is_partial = !(has_response(&containers) && has_response(&workloads));
     let (containers, workloads) = (containers.and_then(Result::ok), workloads.and_then(Result::ok));
     shared.metrics.polled(seen.is_ok());
     let kept = if seen.is_ok() && cluster_view.needs_node_status() { provisioner_nodes(shared, cluster_view).await } else { None };
@@ -116,7 +112,6 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: Opti
         connection: Some(engine),
         containers,
         workloads,
-        is_partial,
         kept,
         condition,
         provisioned: None,
@@ -135,10 +130,6 @@ pub(crate) async fn refresh(shared: &Shared, cluster_view: &ClusterView, seen: &
 
 /// `None` if it was not requested.
 type Listing<T> = Option<Result<Vec<T>, Error>>;
-
-const fn has_response<T>(listing: &Listing<T>) -> bool {
-    matches!(listing, Some(Ok(_) | Err(Error::Refused(_))))
-}
 
 /// Limits a read, in case its driver misses its own timeout.
 async fn bounded<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
@@ -161,18 +152,12 @@ async fn status_and_containers(engine: &dyn Engine, cluster: ClusterId) -> (Resu
 }
 
 /// Connects for a poll, after checking and if necessary recording the cluster's Docker Engine.
-async fn connect(
-    shared: &Shared,
-    cluster_view: &ClusterView,
-    epoch: Option<u64>,
-    provisioned: &Provisioned,
-) -> Result<Arc<dyn Engine>, Error> {
+async fn connect(shared: &Shared, cluster_view: &ClusterView, epoch: u64, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
     let desired = &cluster_view.desired;
     // An open operation records the engine itself, and a second write could overwrite its result.
     if cluster_view.cluster.operation.is_some() || shared.registry.engine_id(&desired.driver).await? == desired.engine_id {
         return shared.connect(desired, provisioned).await;
     }
-    let epoch = epoch.ok_or_else(|| Error::Refused("only the owner may record the cluster's Docker Engine".to_owned()))?;
     let engine_id = placement::verify(shared, cluster_view.cluster.id, epoch, Intent::Use).await?;
     shared.connect(&DesiredCluster { engine_id, ..desired.clone() }, provisioned).await
 }

@@ -23,7 +23,6 @@ use crate::{
         poll_schedule::{PollOutcome, PollSchedule},
         repairer::Repairer,
         report::Reports,
-        standby::CleanPoll,
         sweep,
         watches::{Watches, Watching},
         worker_handle::WorkerHandle,
@@ -33,9 +32,6 @@ use crate::{
 
 /// Polls triggered by simultaneous events are spread over this many milliseconds.
 const SPREAD_MS: u64 = 500;
-
-/// The longest time between a standby poll and the owner's first. Engine events before the assignment reach no worker.
-const AFTER_STANDBY: Duration = Duration::from_secs(10);
 
 /// Whether `operation` replaces a master and has not touched it yet.
 pub(crate) fn is_pending_master_replacement(operation: &Operation) -> bool {
@@ -99,12 +95,6 @@ impl Poller {
         self.baseline = None;
     }
 
-    /// Takes over the watch of a standby poll. Returns the time until which an idle cluster needs no other poll.
-    pub(crate) fn adopt(&mut self, standby: CleanPoll) -> Instant {
-        self.watching = standby.watching;
-        standby.began + self.shared.jittered(self.shared.settings.looks.0.min(AFTER_STANDBY))
-    }
-
     pub(crate) fn stop_watching(&mut self) {
         self.watching = None;
     }
@@ -144,8 +134,7 @@ impl Poller {
         }
         let caller = |step| self.shared.caller(self.cluster, self.handle.epoch, step);
         let began = Instant::now();
-        let seen =
-            if deleting { None } else { caller("look").makes(poll::run(&self.shared, cluster_view, Some(self.handle.epoch))).await? };
+        let seen = if deleting { None } else { caller("look").makes(poll::run(&self.shared, cluster_view, self.handle.epoch)).await? };
         self.schedule.responded(began, Instant::now());
         // After the poll, so that a new watch finds its connection open instead of racing it with further handshakes.
         let engine = match &seen {

@@ -19,7 +19,6 @@ use crate::{
     reconcile::{
         poller::Poller,
         report::Reports,
-        standby::Standby,
         startup_throttle::StartupThrottle,
         watches::Watches,
         worker::Worker,
@@ -37,7 +36,6 @@ pub(crate) struct Supervisor {
     pub(crate) shared: Arc<Shared>,
     pub(crate) handles: Arc<WorkerHandles>,
     pub(crate) reports: Reports,
-    pub(crate) standby: Arc<Standby>,
     pub(crate) throttle: StartupThrottle,
     pub(crate) watches: Arc<Watches>,
     /// Triggers a lease renewal, to cover a new assignment.
@@ -171,12 +169,10 @@ impl Supervisor {
         if self.shared.lease.may_act(epoch).is_none() {
             self.renew_now.notify_one();
         }
-        let mut poller =
-            Poller::new(Arc::clone(&self.shared), self.reports.clone(), Arc::clone(&self.watches), cluster, Arc::clone(&handle));
-        let first_poll = self.standby.take(cluster).map(|standby| poller.adopt(standby));
+        let poller = Poller::new(Arc::clone(&self.shared), self.reports.clone(), Arc::clone(&self.watches), cluster, Arc::clone(&handle));
         let worker = Worker::new(Arc::clone(&self.shared), poller, self.throttle.clone(), cluster, handle);
         workers.spawn(async move {
-            worker.run(first_poll).await;
+            worker.run().await;
             (cluster, epoch)
         });
     }

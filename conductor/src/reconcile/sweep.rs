@@ -91,11 +91,6 @@ fn suspects<'a>(cluster_view: &ClusterView, seen: &'a PollResult) -> Result<Vec<
     Ok(containers.map(Suspect::Container).chain(workloads.map(Suspect::Workload)).collect())
 }
 
-/// Whether the poll found a possible orphan.
-pub(crate) fn has_suspects(cluster_view: &ClusterView, seen: &PollResult) -> Result<bool, TaskError> {
-    Ok(!suspects(cluster_view, seen)?.is_empty())
-}
-
 /// Notes the suspects that must stay for the orphan report, and returns the others.
 async fn spare<'a>(
     shared: &Shared,

@@ -126,9 +126,8 @@ impl Worker {
         }
     }
 
-    /// Runs until the cluster is released, lost or deleted. All its tasks have ended when it returns. While nothing happens, the first
-    /// poll waits until `first_poll`.
-    pub(crate) async fn run(mut self, first_poll: Option<Instant>) {
+    /// Runs until the cluster is released, lost or deleted. All its tasks have ended when it returns.
+    pub(crate) async fn run(mut self) {
         let handle = Arc::clone(&self.handle);
         let began = tokio::select! {
             () = handle.lost.cancelled() => false,
@@ -138,7 +137,7 @@ impl Worker {
         if began {
             tokio::select! {
                 () = handle.lost.cancelled() => {}
-                () = self.work(first_poll) => {}
+                () = self.work() => {}
             }
         }
         handle.lost.cancel();
@@ -147,9 +146,9 @@ impl Worker {
         self.jobs.shutdown().await;
     }
 
-    async fn work(&mut self, first_poll: Option<Instant>) {
+    async fn work(&mut self) {
         let handle = Arc::clone(&self.handle);
-        let mut permit = Box::pin(self.startup_permit(first_poll)).await;
+        let mut permit = Box::pin(self.startup_permit()).await;
         let mut slot = None;
         while !(handle.should_release() && self.jobs.is_empty()) {
             // Boxed, because a waiting worker would otherwise keep the memory of its largest future.
@@ -189,24 +188,17 @@ impl Worker {
     }
 
     /// Waits for a startup permit, so that clusters with open operations start first. The caller holds it until the first poll ends.
-    async fn startup_permit(&self, first_poll: Option<Instant>) -> Option<Permit> {
-        if let Some(first_poll) = first_poll {
-            tokio::select! {
-                () = self.wait_for_work(|| self.handle.has_requests()) => {}
-                () = sleep_until(first_poll) => {}
-            }
-        }
+    async fn startup_permit(&self) -> Option<Permit> {
         tokio::select! {
             biased;
-            () = self.wait_for_work(|| false) => None,
+            () = self.wait_for_work() => None,
             permit = self.throttle.acquire() => permit,
         }
     }
 
-    /// Resolves when there is more to do than polling: an operation, a release, or a read error for the first iteration to handle. Also
-    /// resolves if `is_urgent` after a wake-up.
-    async fn wait_for_work(&self, is_urgent: impl Fn() -> bool) {
-        while !is_urgent() && !self.handle.should_release() && self.is_idle().await.unwrap_or(false) {
+    /// Resolves when there is more to do than polling: an operation, a release, or a read error for the first iteration to handle.
+    async fn wait_for_work(&self) {
+        while !self.handle.should_release() && self.is_idle().await.unwrap_or(false) {
             tokio::select! {
                 () = self.handle.wake.notified() => {}
                 () = self.handle.park.cancelled() => return,

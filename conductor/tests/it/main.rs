@@ -24,7 +24,7 @@ mod scripted;
 mod secured;
 mod snapshots;
 mod stacks;
-mod standby;
+mod takeover;
 mod trusts;
 mod tunnels;
 mod volumes;

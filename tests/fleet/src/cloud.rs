@@ -62,8 +62,11 @@ impl Cloud {
         let hosts = runtime.block_on(async { VirtualHosts::start(api_port) })?;
         let booter = Arc::new(Booter::new(members, Apis::new(Arc::clone(&polls), hosts, heartbeat))?);
         let state = Arc::new(State { projects: Mutex::default(), calls: AtomicU64::new(0), began: Instant::now(), booter });
-        let served = Arc::clone(&state);
-        let serve = move |head, body: Bytes| std::future::ready(served.respond(head, &body).ok_or(Lost));
+        let (served, steps) = (Arc::clone(&state), Arc::clone(&polls));
+        let serve = move |head: Parts, body: Bytes| {
+            steps.record_step(|name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default());
+            std::future::ready(served.respond(head, &body).ok_or(Lost))
+        };
         let listener = runtime.block_on(async { Listener::start((Ipv4Addr::LOCALHOST, 0).into(), serve) })?;
         Ok(Self { polls, state, listener, _runtime: runtime })
     }

@@ -1,7 +1,7 @@
 //! Notes when each cluster is polled, and by which member.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::HashMap,
     sync::Mutex,
     time::{Duration, Instant},
 };
@@ -23,8 +23,8 @@ struct Polled {
 #[derive(Debug, Default)]
 struct State {
     polled: HashMap<String, Polled>,
-    /// The clusters whose last poll was a standby poll.
-    without_epoch: HashSet<String>,
+    /// The time of each cluster's first call for an operation in this window.
+    first_steps: HashMap<String, Instant>,
     polls: u64,
     moves: u64,
 }
@@ -41,18 +41,17 @@ pub struct Window {
 }
 
 impl Polls {
-    /// Notes a request that every poll makes once, unless its headers show that it belongs to an operation.
+    /// Notes a request that every poll makes once, unless its headers show that it belongs to an operation or comes from no owner.
     pub(crate) fn record<'a>(&self, header: impl Fn(&str) -> &'a str) {
-        if header("jeroboam-operation").is_empty() {
-            let (mut state, cluster) = (lock(&self.0), header("jeroboam-cluster"));
-            // The owner's first poll may overtake a standby poll.
-            let member = header("jeroboam-member").parse().unwrap_or(0);
-            if header("jeroboam-epoch") != "0" {
-                state.without_epoch.remove(cluster);
-            } else if state.polled.get(cluster).is_none_or(|last| last.member != member) {
-                state.without_epoch.insert(cluster.to_owned());
-            }
-            state.poll(cluster, member, Instant::now());
+        if header("jeroboam-operation").is_empty() && header("jeroboam-epoch") != "0" {
+            lock(&self.0).poll(header("jeroboam-cluster"), header("jeroboam-member").parse().unwrap_or(0), Instant::now());
+        }
+    }
+
+    /// Notes a call to the cloud, if it belongs to an operation.
+    pub(crate) fn record_step<'a>(&self, header: impl Fn(&str) -> &'a str) {
+        if !header("jeroboam-operation").is_empty() {
+            lock(&self.0).first_steps.entry(header("jeroboam-cluster").to_owned()).or_insert_with(Instant::now);
         }
     }
 
@@ -66,15 +65,21 @@ impl Polls {
         lock(&self.0).polled.values().filter(|polled| polled.member == member).count()
     }
 
-    /// Returns the number of clusters that no owner has polled since their standby poll.
-    pub fn polled_without_epoch(&self) -> usize {
-        lock(&self.0).without_epoch.len()
+    /// Returns the member that has polled a cluster last.
+    pub fn poller(&self, cluster: &str) -> Option<u64> {
+        lock(&self.0).polled.get(cluster).map(|polled| polled.member)
+    }
+
+    /// Returns when an operation of a cluster first called the cloud since [`Self::begin_window`].
+    pub fn first_step(&self, cluster: &str) -> Option<Instant> {
+        lock(&self.0).first_steps.get(cluster).copied()
     }
 
     /// Starts counting anew.
     pub fn begin_window(&self) {
         let mut state = lock(&self.0);
         (state.polls, state.moves) = (0, 0);
+        state.first_steps.clear();
         state.polled.values_mut().for_each(|polled| polled.longest_gap = Duration::ZERO);
     }
 

@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 
 use super::{
     group::{Activity, Group, Observed},
-    leader_and_others, wait_until,
+    leader_and_others, takeover,
 };
 use crate::{
     Peer as _, Result,
@@ -28,7 +28,12 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     let (limit, files) = (testkit::process::raise_file_limit()?, files_needed(clusters, plan.members));
     if plan.backend == Backend::Kubernetes && limit < files {
         println!("SKIPPED: {clusters} Kubernetes clusters need a hard limit of {files} open files (ulimit -Hn)\n");
-        return Ok([calls_goal(0.0), not_ready_goal(0.0), memory_goal(clusters, 0.0)].map(Goal::skipped).into());
+        let goals = [calls_goal(0.0), not_ready_goal(0.0), memory_goal(clusters, 0.0)];
+        return Ok(goals
+            .into_iter()
+            .chain(takeover::EVENTS.map(|event| takeover::goal(event, Duration::ZERO)))
+            .map(Goal::skipped)
+            .collect());
     }
     let mut group = Group::start(&runtime, given, plan.backend, 0..plan.members, INTERVAL)?;
     let (pids, began) = (group.members.pids(), Instant::now());
@@ -54,16 +59,13 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
     let peaks = pids.iter().map(|pid| Ok((usage::resident(*pid)?.1 >> 20) as f64)).collect::<Result<Vec<_>>>()?;
     print_members(&group, "Peak memory MiB", peaks.iter().copied())?;
     println!("| Expired leases so far | {} |", total(&group.members.endpoints(), "jeroboam_ownership_lease_expirations_total")?);
-    let (orphaned, takeover) = take_over(&mut group)?;
+    goals.extend(takeover::run(&runtime, &mut group)?);
     if plan.backend == Backend::Kubernetes && limit < files_needed(clusters, plan.members.saturating_sub(1)) {
         println!("\nWith {limit} open files, the survivors poll all their clusters but watch only some.");
     }
-    goals.push(match plan.backend {
-        Backend::Docker => {
-            Goal::at_most(format!("until a killed member's {orphaned} clusters are polled and owned again"), takeover, 10.0, "s")
-        }
-        Backend::Kubernetes => memory_goal(clusters, peaks.into_iter().fold(0.0, f64::max)),
-    });
+    if plan.backend == Backend::Kubernetes {
+        goals.push(memory_goal(clusters, peaks.into_iter().fold(0.0, f64::max)));
+    }
     println!();
     Ok(goals)
 }
@@ -98,31 +100,6 @@ fn change(runtime: &Runtime, group: &mut Group) -> Result<Goal> {
     let (median, longest) = delays.get(count / 2).zip(delays.last()).ok_or("no node has failed")?;
     println!("| Until a node that is not ready shows, of {count}: median / longest | {median:.1?} / {longest:.1?} |");
     Ok(not_ready_goal(longest.as_secs_f64()))
-}
-
-/// Kills the leader. Returns the number of its clusters, and the seconds until other members own them and have polled them.
-fn take_over(group: &mut Group) -> Result<(usize, f64)> {
-    let leader = group.members.leader()?;
-    let (number, began) = (leader as u64 + 1, Instant::now());
-    let orphaned = group.polls().polled_by(number);
-    group.polls().begin_window();
-    group.members.kill(leader)?;
-    wait_until("the leader's clusters are polled again", 10 * INTERVAL, || group.polls().polled_by(number) == 0)?;
-    println!("| `kill -9` of the leader, until others have polled its {orphaned} clusters | {:.1?} |", began.elapsed());
-    // Standby polls come before the assignments.
-    let mut others = group.members.endpoints();
-    others.remove(leader);
-    let owned = || total(&others, "jeroboam_ownership_owned_clusters").is_ok_and(|owned| owned == group.clusters.len() as u64);
-    wait_until("every cluster has a worker", 10 * INTERVAL, owned)?;
-    let seconds = began.elapsed().as_secs_f64();
-    println!("| Until they also own all of them | {seconds:.1} s |");
-    wait_until("the new owners have polled", 10 * INTERVAL, || group.polls().polled_without_epoch() == 0)?;
-    println!("| Until they have polled all of them as owners | {:.1?} |", began.elapsed());
-    println!("| Changes of owner meanwhile | {} |", group.polls().window(INTERVAL).moves);
-    let survivors = group.members.pids().into_iter().enumerate().filter(|(member, _)| *member != leader);
-    let peaks = survivors.map(|(_, pid)| Ok(usage::resident(pid)?.1 >> 20)).collect::<Result<Vec<_>>>()?;
-    println!("| Peak memory MiB of the largest survivor | {} |", peaks.into_iter().max().unwrap_or_default());
-    Ok((orphaned, seconds))
 }
 
 fn print_polls(group: &Group, activity: &str, Observed { window, seconds, cores, .. }: &Observed) -> Result<()> {

@@ -33,7 +33,7 @@ pub(super) struct Group {
     request: Value,
     /// The number of changes so far.
     changed: usize,
-    tenants: Tenants,
+    pub tenants: Tenants,
     _directory: TempDir,
 }
 

@@ -5,6 +5,7 @@ mod changes;
 pub(crate) mod fleet;
 mod group;
 mod quota;
+mod takeover;
 mod tenants;
 
 use std::time::{Duration, Instant};
