@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use drivers_core::{Registry, ledger::LedgerHandle};
-use model::id::ClusterId;
 use raft::{CallHandler, Handle, platform::RandomSource};
 use tokio::{sync::Notify, task::JoinSet};
 use tokio_util::sync::CancellationToken;

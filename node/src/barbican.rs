@@ -197,7 +197,7 @@ impl KeyPoller {
         }
         let new = self.store.read(&ids).await?;
         if new.names() != self.keyring.names() {
-            let usable = encryption::require_active_key(Some(&new), handle).await;
+            let usable = encryption::require_active_key(&new, handle).await;
             usable.map_err(|error| KeyError::permanent(error.to_string(), "upload it with `jeroboam secrets store FILE`"))?;
             self.keyring.replace(&new);
             tracing::info!(keys = new.names().join(" "), "reloaded the master keys from Barbican");

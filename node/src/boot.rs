@@ -128,7 +128,9 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let started = membership::start(&config, &platform).await?;
     model::fault_point!("node::boot::entered");
     let handle = started.member.handle();
-    encryption::require_active_key(keyring.as_ref(), &handle).await?;
+    if started.join.as_ref().is_none_or(|join| !join.is_new) {
+        encryption::check_at_start(keyring.as_ref(), &handle).await?;
+    }
     let opens_secrets = keyring.is_some();
     let settings = conductor::Settings {
         keyring: keyring.clone(),
@@ -138,7 +140,8 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     };
     let conductor = Conductor::new(handle.clone(), registry.clone(), settings, platform.rng.clone());
     let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
-    handle.serve(Arc::new(PeerRouter::new(handle.clone(), keyring.clone(), conductor.answers(), Arc::downgrade(diagnostics))));
+    let local_peer = started.discovery.as_ref().map(discovery::Discovery::local).unwrap_or_default();
+    handle.serve(Arc::new(PeerRouter::new(handle.clone(), keyring.clone(), conductor.answers(), Arc::downgrade(diagnostics), local_peer)));
     let (fatal, fatal_reason) = watch::channel(None);
     let (backups, insecure) = (Backups::new(handle.clone(), &config), config.peer.tls_dir.is_none());
     let handler = Arc::new(ControlHandler::new(handle.clone(), insecure, keyring.clone(), Arc::downgrade(diagnostics), backups.clone()));
@@ -169,7 +172,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let scheduler = config.backup.as_ref().map(|schedule| Scheduler::new(backups.clone(), schedule, &app));
     let control_socket = ControlSocket::open(&config.member.data_dir)?;
     let record = registration::record(&config, &handle, &platform, opens_secrets);
-    let promote = started.joined && config.cluster.promote;
+    let join = started.join;
     tracing::info!(member = %handle.member(), api = config.api.listen, peer = config.peer.listen, "serving");
     Ok(Running {
         member: started.member,
@@ -181,9 +184,9 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
         autoscaler: Task::start(&platform, ("autoscaler listener", &fatal), |stop| AutoscalerServer::run(autoscaler, handle.clone(), stop)),
         control_socket: Task::start(&platform, ("control socket", &fatal), |stop| control_socket.run(handler, backups, stop)),
         backups: Task::start(&platform, ("backup schedule", &fatal), |stop| Scheduler::run(scheduler, stop)),
-        discovery: Task::start(&platform, ("discovery", &fatal), |stop| discovery::run(started.discovery, stop)),
+        discovery: Task::start(&platform, ("discovery", &fatal), |stop| discovery::run(started.discovery, stop, fatal.clone())),
         record_keeper: Task::start(&platform, ("membership record", &fatal), |stop| started.record_keeper.run(handle.clone(), stop)),
-        registration: Task::start(&platform, ("registration", &fatal), |stop| registration::run(handle, record, registry, promote, stop)),
+        registration: Task::start(&platform, ("registration", &fatal), |stop| registration::run(handle, record, registry, join, stop)),
         reload: Task::start(&platform, ("reload", &fatal), |stop| reload::run(reload_jobs, keys, stop)),
     })
 }

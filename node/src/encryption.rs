@@ -2,12 +2,13 @@
 //!
 //! The keys come from Barbican if that is configured. Otherwise they come from `secrets.key_file`, the systemd credential or the
 //! certificate directory, in that order. A member without any key starts with a warning. A member with only other keys does not start,
-//! because it could not exchange secrets with the other members. A member that has just joined may not know the active key yet: once it
-//! does, it stops encrypting (`api`), and anything that it encrypted earlier is rejected on apply (`model::cluster_secrets`).
+//! because it could not exchange secrets with the other members. A member whose state lags may not know the active key yet. Once
+//! it does, it raises an alarm, owns no cluster and stops encrypting (`api`); apply rejects anything that it encrypted earlier.
 
 use std::{
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use model::cluster_secrets;
@@ -25,6 +26,9 @@ use crate::{
 
 /// The variable that names systemd's credentials directory.
 const CREDENTIALS: &str = "CREDENTIALS_DIRECTORY";
+
+/// The time for a member to catch up before its keys are judged.
+const CATCH_UP: Duration = Duration::from_secs(10);
 
 /// Returns the key file, unless there is none or the keys are in Barbican.
 pub(crate) fn file(config: &Config) -> Option<PathBuf> {
@@ -82,7 +86,7 @@ pub(crate) fn reload_job(config: &Config, keyring: Keyring, handle: Handle) -> O
 /// Fails if a start would refuse it.
 pub(crate) fn read_replacement(path: &Path, handle: &Handle) -> Result<Keyring, Error> {
     let keyring = read(path)?;
-    tokio::runtime::Handle::current().block_on(require_active_key(Some(&keyring), handle))?;
+    tokio::runtime::Handle::current().block_on(require_active_key(&keyring, handle))?;
     Ok(keyring)
 }
 
@@ -113,14 +117,40 @@ pub(crate) fn is_world_accessible(path: &Path) -> std::io::Result<bool> {
     Ok(std::fs::metadata(path)?.mode() & 0o007 != 0)
 }
 
-/// Checks that the keyring contains the Raft group's active key.
+/// Checks the keys of a starting member. Its state may name a retired key, so only a state that a quorum confirms prevents the start.
 ///
 /// # Errors
-/// Fails if it contains only other keys.
-pub(crate) async fn require_active_key(keyring: Option<&Keyring>, handle: &Handle) -> Result<(), Error> {
-    // The local state may lag; apply rejects a wrong key that is missed here.
-    let Ok(reading) = handle.read(Consistency::Stale, Instant::now()).await else { return Ok(()) };
-    require_key(keyring, &active_key(&*reading.view)?)
+/// Fails if the keyring contains only other keys than the Raft group's active one.
+pub(crate) async fn check_at_start(keyring: Option<&Keyring>, handle: &Handle) -> Result<(), Error> {
+    match compare(keyring, handle, Consistency::Stale).await {
+        Some(Err(_)) => compare(keyring, handle, Consistency::Linearizable).await.unwrap_or(Ok(())),
+        _ => Ok(()),
+    }
+}
+
+/// Checks the keys that are to replace a running member's. Without a quorum, the local state decides.
+///
+/// # Errors
+/// As [`check_at_start`].
+pub(crate) async fn require_active_key(keyring: &Keyring, handle: &Handle) -> Result<(), Error> {
+    match compare(Some(keyring), handle, Consistency::Stale).await {
+        Some(Err(local)) => compare(Some(keyring), handle, Consistency::Linearizable).await.unwrap_or(Err(local)),
+        _ => Ok(()),
+    }
+}
+
+/// Returns `None` if the state is not available in time.
+async fn compare(keyring: Option<&Keyring>, handle: &Handle, consistency: Consistency) -> Option<Result<(), Error>> {
+    let reading = handle.read(consistency, Instant::now() + CATCH_UP).await.ok()?;
+    Some(active_key(&*reading.view).and_then(|key| require_key(keyring, &key)))
+}
+
+/// Returns the alarm of a member that is up to date and lacks the active key.
+pub(crate) async fn alarm(keyring: Option<&Keyring>, handle: &Handle) -> Option<String> {
+    let is_current = handle.unready().is_none();
+    let key = active_key(&*handle.read(Consistency::Stale, Instant::now()).await.ok()?.view).ok()?;
+    let is_missing = is_current && !key.is_empty() && keyring.is_none_or(|keyring| !keyring.names().contains(&key));
+    is_missing.then(|| format!("member {} lacks the master key {key}, and cannot decrypt; copy it from another member", handle.member()))
 }
 
 /// Returns the name of the key that encrypts the stored secrets; empty if there are none.

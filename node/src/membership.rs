@@ -4,6 +4,7 @@
 //!
 //! The directory is locked first, so a second process on it reads and changes nothing.
 
+mod join;
 pub(crate) mod plan;
 mod record;
 mod record_keeper;
@@ -17,6 +18,7 @@ use tokio::time::Instant;
 
 use self::plan::{FIRST, Plan, StartMode};
 pub(crate) use self::{
+    join::Join,
     record::Records,
     record_keeper::{RecordKeeper, has_had_peers},
 };
@@ -45,8 +47,8 @@ pub(crate) const UNPROTECTED: &str =
 pub(crate) struct Started {
     /// The Raft node.
     pub(crate) member: Member,
-    /// Whether it joined during this start. Always true with discovery, so that an interrupted promotion is repeated.
-    pub(crate) joined: bool,
+    /// Its join, unless that is finished.
+    pub(crate) join: Option<Join>,
     /// Its certificate, if that was read from a member's certificate files.
     pub(crate) certificate: Option<PeerCertificate>,
     /// Its discovery port.
@@ -71,10 +73,8 @@ pub(crate) async fn start(config: &Config, platform: &Platform) -> Result<Starte
         Some(store) => store,
         None => Store::create(disk, group, member.0).await.map_err(directory_error)?,
     };
-    let joined = matches!(mode, StartMode::Join(_));
     let tls = certificate.as_ref().map(|certificate| certificate.tls.clone());
-    let (member, record_keeper) = start_raft(config, boot(config, platform, store, tls), mode).await?;
-    Ok(Started { member, joined, certificate, discovery: None, record_keeper })
+    Ok(Started { certificate, ..start_raft(config, boot(config, platform, store, tls), mode).await? })
 }
 
 /// Returns whether nothing but a peer's call would stop a second bootstrap after a disk loss.
@@ -98,11 +98,11 @@ async fn start_with_discovery(
             unused => discover(&local, disk, unused).await?,
         };
         let tls = local.member_tls(store.identity().cluster, MemberId(store.identity().member))?;
-        let (member, record_keeper) = start_raft(config, boot(config, platform, store, Some(tls)), mode).await?;
-        local.attach(member.handle()).await.map(|()| (member, record_keeper))
+        let started = start_raft(config, boot(config, platform, store, Some(tls)), mode).await?;
+        local.attach(started.member.handle()).await.map(|()| started)
     };
-    let (member, record_keeper) = discovery.serve_during(|local| Box::pin(start(local))).await?;
-    Ok(Started { member, joined: true, certificate: None, discovery: Some(discovery), record_keeper })
+    let started = discovery.serve_during(|local| Box::pin(start(local))).await?;
+    Ok(Started { discovery: Some(discovery), ..started })
 }
 
 /// Gives a directory without data its identity. An `unused` store has neither a log nor a vote, so it can take any.
@@ -119,14 +119,16 @@ async fn discover(local: &LocalPeer, disk: Arc<RocksDisk>, unused: Option<Store>
     Ok((store.map_err(directory_error)?, mode))
 }
 
-async fn start_raft(config: &Config, mut boot: Boot, mode: StartMode) -> Result<(Member, RecordKeeper), Error> {
+async fn start_raft(config: &Config, mut boot: Boot, mode: StartMode) -> Result<Started, Error> {
+    plan::require_recorded_membership(config, &boot.store)?;
+    let join = Join::begin(config, &boot.store, &mode)?;
     let (group, number) = (boot.store.identity().cluster, MemberId(boot.store.identity().member));
     let keeper = RecordKeeper::new(config.cluster.keep_record.then(|| Records::of(config)), group, number);
     boot.platform.network = keeper.guard(boot.platform.network.clone());
     if let StartMode::Join(token) = &mode {
-        keeper.write(Some(token.contacts.iter().map(|(member, address)| (member.0, address.clone())).collect())).await;
+        keeper.write(Some(token.contacts.iter().map(|(member, address)| (member.0, address.clone())).collect()), 0).await;
     } else if has_had_peers(&*boot.store.state.view().map_err(directory_error)?) {
-        keeper.write(None).await;
+        keeper.write(None, 0).await;
     }
     let started = Instant::now();
     let member = match mode {
@@ -142,7 +144,7 @@ async fn start_raft(config: &Config, mut boot: Boot, mode: StartMode) -> Result<
         member.stop().await;
         return Err(error);
     }
-    Ok((member, keeper))
+    Ok(Started { member, join, certificate: None, discovery: None, record_keeper: keeper })
 }
 
 /// Runs [`plan::require_recorded_peers`] on a first member that is alone although it has a record.

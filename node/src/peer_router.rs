@@ -10,6 +10,8 @@ use secrets::Keyring;
 use crate::{
     control,
     diagnostics::{self, Diagnostics},
+    discovery::LocalPeer,
+    encryption,
 };
 
 /// The handler of all peer RPCs.
@@ -20,12 +22,19 @@ pub struct PeerRouter {
     keyring: Option<Keyring>,
     conductor: Arc<dyn CallHandler>,
     diagnostics: Weak<Diagnostics>,
+    discovery: Weak<LocalPeer>,
 }
 
 impl PeerRouter {
     /// Wraps the conductor's handler.
-    pub(crate) fn new(handle: Handle, keyring: Option<Keyring>, conductor: Arc<dyn CallHandler>, diagnostics: Weak<Diagnostics>) -> Self {
-        Self { handle, keyring, conductor, diagnostics }
+    pub(crate) fn new(
+        handle: Handle,
+        keyring: Option<Keyring>,
+        conductor: Arc<dyn CallHandler>,
+        diagnostics: Weak<Diagnostics>,
+        discovery: Weak<LocalPeer>,
+    ) -> Self {
+        Self { handle, keyring, conductor, diagnostics, discovery }
     }
 }
 
@@ -33,7 +42,9 @@ impl PeerRouter {
 impl CallHandler for PeerRouter {
     async fn call(&self, from: MemberId, method: &str, body: Bytes) -> Result<Bytes, Refused> {
         if method == control::METHOD {
-            return Ok(control::encode_local_status(&self.handle, self.keyring.as_ref()));
+            let alarms =
+                [encryption::alarm(self.keyring.as_ref(), &self.handle).await, self.discovery.upgrade().and_then(|local| local.alarm())];
+            return Ok(control::encode_local_status(&self.handle, self.keyring.as_ref(), alarms.into_iter().flatten()));
         }
         if method == diagnostics::METHOD {
             return diagnostics::respond(&self.diagnostics).await;

@@ -1,6 +1,6 @@
 //! Registers a started member in the Raft log: its incarnation, addresses, drivers and version.
 //!
-//! From then on the leader assigns it clusters, and assignments to its earlier incarnations are void. A member that has just joined also
+//! From then on the leader assigns it clusters, and assignments to its earlier incarnations are void. A member that is joining also
 //! requests promotion to voter once it has caught up.
 //!
 //! The drivers include the ID of the member's Docker Engine. The engine can start late or be replaced, so the member registers again when
@@ -14,7 +14,7 @@ use raft::{Handle, handle::Write, platform::Platform};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::config::Config;
+use crate::{config::Config, membership::Join};
 
 /// The timeout of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,8 +23,10 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// A new leader refuses a promotion until it has heard from enough voters, so a refusal is final only after this many attempts.
-const MAX_REFUSALS: u32 = 25;
+/// A new leader refuses a promotion until it has heard from enough voters, so this many refusals pass without a warning.
+const QUIET_REFUSALS: u32 = 25;
+/// The delay after each further one.
+const REFUSAL_DELAY: Duration = Duration::from_secs(10);
 
 /// The first registration waits this long for the Docker Engine's ID.
 const ENGINE_WAIT: Duration = Duration::from_secs(2);
@@ -49,8 +51,8 @@ pub(crate) fn record(config: &Config, handle: &Handle, platform: &Platform, open
     }
 }
 
-/// Registers the member, requests promotion if `promote`, and keeps the registered drivers current until `stop`.
-pub(crate) async fn run(handle: Handle, record: Member, registry: Registry, promote: bool, stop: CancellationToken) {
+/// Registers the member, finishes its `join`, and keeps the registered drivers current until `stop`.
+pub(crate) async fn run(handle: Handle, record: Member, registry: Registry, join: Option<Join>, stop: CancellationToken) {
     let work = async {
         if timeout(ENGINE_WAIT, query_engines(&handle, &registry)).await.is_err() {
             tracing::warn!("the Docker Engine does not respond; its ID will be registered later");
@@ -58,9 +60,11 @@ pub(crate) async fn run(handle: Handle, record: Member, registry: Registry, prom
         let record = Member { drivers: registry.names(), ..record };
         register(&handle, record.clone()).await;
         let promotion = async {
-            if promote {
+            let Some(join) = join else { return };
+            if join.promote {
                 request_promotion(&handle).await;
             }
+            join.finish();
         };
         tokio::join!(promotion, follow_engine(&handle, &registry, record));
     };
@@ -111,13 +115,14 @@ async fn register(handle: &Handle, record: Member) {
 async fn request_promotion(handle: &Handle) {
     let was_voter = handle.status().voters.contains_key(&handle.member());
     let mut refusals = 0;
-    loop {
+    while !handle.removed() {
         match handle.promote(handle.member(), Instant::now() + CATCH_UP_TIMEOUT).await {
             Ok(()) if was_voter => return,
             Ok(()) => return tracing::info!("promoted to voter"),
-            Err(raft::Error::Refused(_)) if refusals < MAX_REFUSALS => refusals += 1,
+            Err(raft::Error::Refused(_)) if refusals < QUIET_REFUSALS => refusals += 1,
             Err(raft::Error::Refused(reason)) => {
-                return tracing::warn!(reason, "this member stays a learner; see: jeroboam member promote");
+                tracing::warn!(reason, "promotion to voter was refused; retrying");
+                sleep(REFUSAL_DELAY).await;
             }
             Err(error) => tracing::info!(%error, "promotion to voter failed; retrying"),
         }

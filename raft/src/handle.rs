@@ -148,6 +148,11 @@ impl Handle {
         *self.core.peers.removal().removed().borrow()
     }
 
+    /// Returns the log index of the applied membership, once the one at `known` is replaced, or at the deadline.
+    pub async fn next_membership(&self, known: u64, deadline: Instant) -> u64 {
+        self.core.next_membership(known, deadline).await
+    }
+
     /// Returns this member's view of itself and its peers.
     pub fn status(&self) -> Status {
         self.core.status()

@@ -62,7 +62,7 @@ pub use liveness::{leadership::Leadership, readiness::Unready};
 pub use membership::{JoinToken, upgrade::Upgrade};
 pub use model::MemberId;
 pub use read::request::{Consistency, Reading};
-pub use recovery::{Recovered, last_term, recorded_addresses, recover};
+pub use recovery::{Recovered, last_term, leads_alone_before, recorded_addresses, recover};
 pub use settings::Settings;
 pub use status::{DiskStatus, LogEntry, PeerStatus, Role, Status};
 pub use store::{

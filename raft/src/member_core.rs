@@ -5,15 +5,16 @@ use std::sync::{Arc, atomic::Ordering};
 use model::MemberId;
 use openraft::async_runtime::watch::WatchReceiver;
 use storage::Snapshots;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::{
     Addresses, Error, LogEntry, Status,
+    codec::decode_membership,
     shared::Shared,
     status,
     store::state_machine::StateMachine,
     transport::Peers,
-    types::{StoredMembership, Types},
+    types::{StoredMembership, Types, index_of},
 };
 
 pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
@@ -68,6 +69,21 @@ impl MemberCore {
     /// Returns the effective membership, as openraft has last published it.
     pub(crate) fn membership(&self) -> Arc<StoredMembership> {
         self.raft.server_metrics().borrow_watched().membership_config.clone()
+    }
+
+    /// See [`crate::Handle::next_membership`].
+    pub(crate) async fn next_membership(&self, known: u64, deadline: Instant) -> u64 {
+        let index = |membership: &StoredMembership| index_of(membership.log_id().as_ref());
+        let applied = || decode_membership(self.shared.store.state.membership().as_deref()).map_or(0, |stored| index(&stored));
+        let change = async {
+            let next = self.raft.server_metrics().wait_until(|metrics| index(&metrics.membership_config) > known).await.ok()?;
+            self.wait_applied(index(&next.membership_config), deadline).await.ok()
+        };
+        drop(timeout_at(deadline, change).await);
+        if applied() <= known {
+            sleep_until(deadline).await;
+        }
+        applied().max(known)
     }
 
     /// Returns the number of proposals in flight on this leader.

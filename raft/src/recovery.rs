@@ -11,7 +11,7 @@ use crate::{
     codec::{decode_entry, decode_membership, encode_entry},
     store::{log_store, state_machine::read_applied},
     transport::wire,
-    types::{Entry, LeaderId, LogId, Membership, Payload, Vote, index_of},
+    types::{Entry, LeaderId, LogId, Membership, Payload, StoredMembership, Vote, index_of},
 };
 
 /// The result of [`recover`].
@@ -33,16 +33,33 @@ pub struct Recovered {
 /// [`Error::Storage`].
 pub fn recorded_addresses(store: &Store) -> Result<Option<Addresses>, Error> {
     let member = store.identity().member;
-    let mut found = decode_membership(store.state.membership().as_deref()).map_err(Error::storage)?.get_node(&member).cloned();
-    // The flushed state may be far behind the log.
+    Ok(memberships(store)?.iter().rev().find_map(|membership| membership.get_node(&member)).map(|node| node.addresses.clone()))
+}
+
+/// Returns whether a stopped member would lead alone, under a membership from before the log entry `index`.
+///
+/// # Errors
+/// [`Error::Storage`].
+pub fn leads_alone_before(store: &Store, index: u64) -> Result<bool, Error> {
+    let is_older = |membership: &StoredMembership| index_of(membership.log_id().as_ref()) < index;
+    // Most starts need not read the log.
+    if !is_older(&decode_membership(store.state.membership().as_deref()).map_err(Error::storage)?) {
+        return Ok(false);
+    }
+    Ok(memberships(store)?.last().is_some_and(|last| is_older(last) && last.voter_ids().eq([store.identity().member])))
+}
+
+/// Returns the state's membership, and then those in the log, which may be far ahead of the flushed state.
+fn memberships(store: &Store) -> Result<Vec<StoredMembership>, Error> {
+    let mut found = vec![decode_membership(store.state.membership().as_deref()).map_err(Error::storage)?];
     let mut next = store.state.applied().map_or(0, |mark| mark.index);
     loop {
         let entries = store.log.present(next..u64::MAX, 1 << 20).map_err(Error::storage)?;
-        let Some((last, _)) = entries.last() else { return Ok(found.map(|node| node.addresses)) };
+        let Some((last, _)) = entries.last() else { return Ok(found) };
         next = last + 1;
         for (_, bytes) in entries {
-            if let Payload::Membership(membership) = decode_entry(bytes).map_err(Error::storage)?.payload {
-                found = membership.get_node(&member).cloned().or(found);
+            if let Entry { log_id, payload: Payload::Membership(membership) } = decode_entry(bytes).map_err(Error::storage)? {
+                found.push(StoredMembership::new(Some(log_id), membership));
             }
         }
     }

@@ -1,7 +1,8 @@
 //! Converts the members to the planner's input.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use drivers_core::engine_id;
 use model::{MemberId, member::Member};
 
 use crate::ownership::{
@@ -37,22 +38,17 @@ fn leader_weight(configured: u32, members: usize) -> u32 {
     u32::try_from((weight * percent).div_ceil(100)).unwrap_or(configured)
 }
 
-/// Hides the `securing` drivers of members that lack the members' key, as long as a member with the key can take such clusters. Without the
-/// key a member cannot authenticate to their engines. Existing assignments are not changed.
-pub(crate) fn prefer_key_holders<'a>(
-    candidates: &mut [Candidate],
-    members: &BTreeMap<u64, Member>,
-    securing: impl Iterator<Item = &'a str>,
-) {
+/// Hides a driver of a member without a master key, as long as a member with one can take its clusters. Without the key a member can
+/// neither authenticate to their engines nor read their specs. Existing assignments are not changed.
+pub(crate) fn prefer_key_holders(candidates: &mut [Candidate], members: &BTreeMap<u64, Member>) {
     let has_key = |candidate: &Candidate| members.get(&candidate.member.0).is_some_and(|member| member.opens_secrets);
-    for driver in securing {
-        let eligible = |candidate: &Candidate| candidate.lease_status == LeaseStatus::Present && !candidate.draining;
-        if !candidates.iter().any(|candidate| has_key(candidate) && eligible(candidate) && candidate.drivers.contains(driver)) {
-            continue;
-        }
-        for candidate in candidates.iter_mut().filter(|candidate| !has_key(candidate)) {
-            candidate.drivers.remove(driver);
-        }
+    // A silent member counts, because all are silent just after an election.
+    let holders = candidates.iter().filter(|one| has_key(one) && one.lease_status != LeaseStatus::Lost && !one.draining);
+    let offered: BTreeSet<String> = holders.flat_map(|holder| holder.drivers.iter().cloned()).collect();
+    for candidate in candidates.iter_mut().filter(|candidate| !has_key(candidate)) {
+        // A Docker Engine of its own needs its driver too.
+        let needed = candidate.drivers.difference(&offered).flat_map(|driver| [driver.as_str(), engine_id::split(driver).0]);
+        candidate.drivers = needed.map(str::to_owned).collect();
     }
 }
 
@@ -79,7 +75,7 @@ mod tests {
         let candidate = |number| Candidate {
             member: MemberId(number),
             incarnation: 1,
-            drivers: ["heat", "local"].map(str::to_owned).into(),
+            drivers: ["attach", "heat", "local", &format!("local@{number}")].map(str::to_owned).into(),
             weight: 100,
             zone: String::new(),
             draining: false,
@@ -89,14 +85,17 @@ mod tests {
         let members: BTreeMap<u64, Member> = (1..=3).map(member).collect();
         let heat = |candidates: &[Candidate]| {
             let mut candidates = candidates.to_vec();
-            prefer_key_holders(&mut candidates, &members, ["heat"].into_iter());
-            assert!(candidates.iter().all(|candidate| candidate.drivers.contains("local")));
+            prefer_key_holders(&mut candidates, &members);
+            assert!(candidates.iter().all(|candidate| candidate.drivers.contains("local")), "each has its own engine");
+            assert!(candidates.iter().all(|candidate| candidate.drivers.contains("attach") == candidate.drivers.contains("heat")));
             candidates.iter().map(|candidate| candidate.drivers.contains("heat")).collect::<Vec<_>>()
         };
         let all: Vec<Candidate> = (1..=3).map(candidate).collect();
         assert_eq!(heat(&all), [false, true, false]);
         // If no member with the key can take them, one without it can at least report why their health is unknown.
         let mut without = all.clone();
+        without[1].lease_status = LeaseStatus::Silent;
+        assert_eq!(heat(&without), [false, true, false]);
         without[1].draining = true;
         assert_eq!(heat(&without), [true; 3]);
         without[1] = Candidate { lease_status: LeaseStatus::Lost, ..all[1].clone() };

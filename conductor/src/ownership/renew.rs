@@ -3,6 +3,8 @@
 //! Renewals and grants run on Raft's runtime. On the application runtime, a burst of work would let the lease expire, and the reassigned
 //! clusters would be the next member's burst. A member whose application runtime has stopped altogether must still lose its clusters, so
 //! renewals end when that runtime has not run a probe for [`STALLED_LEASES`].
+//!
+//! A member whose master keys do not decrypt the stored secrets requests no lease either, so that it owns nothing.
 
 use std::{sync::Arc, time::Duration};
 
@@ -40,11 +42,32 @@ impl Watchdog {
     }
 }
 
+/// Compares this member's master keys with the active one. A member without any is left to [the planner](super::candidates).
+#[derive(Default)]
+struct KeyCheck {
+    /// The last result.
+    has_key: Option<bool>,
+}
+
+impl KeyCheck {
+    async fn passes(&mut self, shared: &Shared) -> bool {
+        let Some(keyring) = &shared.settings.keyring else { return true };
+        // After a start, the local state may be from before a rotation.
+        let view = if self.has_key.is_some() { shared.view().await } else { shared.fresh_view().await };
+        let Ok(Ok(key)) = view.map(|view| model::cluster_secrets::query::wrapped_by(&*view)) else { return false };
+        let has_key = key.is_empty() || keyring.names().contains(&key);
+        if self.has_key.replace(has_key) != Some(false) && !has_key {
+            tracing::error!(key, "this member lacks the master key of the stored secrets, and owns no cluster until it has that key");
+        }
+        has_key
+    }
+}
+
 /// Renews until `stop`; `renew_now` triggers a renewal. After `leaving` it keeps renewing for running steps but declines new clusters.
 pub(crate) async fn run(shared: Arc<Shared>, renew_now: Arc<Notify>, leaving: CancellationToken, stop: CancellationToken) {
     let mut leadership = shared.handle.leadership();
     let every = shared.settings.lease / 4;
-    let (mut watchdog, mut holds) = (Watchdog::default(), false);
+    let (mut watchdog, mut keys, mut holds) = (Watchdog::default(), KeyCheck::default(), false);
     while !stop.is_cancelled() {
         let began = Instant::now();
         let stalled = watchdog.stalled_for(&shared.handle.platform().rest);
@@ -52,7 +75,9 @@ pub(crate) async fn run(shared: Arc<Shared>, renew_now: Arc<Notify>, leaving: Ca
             if holds {
                 tracing::error!(?stalled, "the worker threads do not respond, so the lease is not renewed");
             }
-        } else if let Err(reason) = request_lease(&shared, leaving.is_cancelled()).await {
+        } else if stop.run_until_cancelled(keys.passes(&shared)).await == Some(true)
+            && let Err(reason) = request_lease(&shared, leaving.is_cancelled()).await
+        {
             tracing::debug!(%reason, "failed to renew the lease");
         }
         let held = std::mem::replace(&mut holds, !shared.lease.left().is_zero());

@@ -143,11 +143,6 @@ impl Registry {
         self.provisioners.get(driver).is_some_and(|provisioner| provisioner.coes().contains(&coe)) && self.connectors.contains_key(coe)
     }
 
-    /// Returns the names of the provisioners that use the cluster's CAs for all their COEs.
-    pub fn securing(&self) -> impl Iterator<Item = &str> {
-        self.provisioners().filter(|(_, provisioner)| provisioner.coes().iter().all(|coe| provisioner.secures(coe))).map(|(name, _)| name)
-    }
-
     /// Returns whether this cluster's endpoint trusts the cluster's CAs.
     pub fn secures(&self, cluster: &DesiredCluster) -> bool {
         !cluster.template.tls_disabled

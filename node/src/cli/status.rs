@@ -28,6 +28,7 @@ impl Status {
         if self.json {
             let mut document = serde_json::json!(report);
             document["health"] = serde_json::json!(report.health());
+            document["tolerated_failures"] = report.tolerated_failures().into();
             return Ok(print(&(document.to_string() + "\n"))?);
         }
         print(&format!("{}\n{}\n{}", headline(&report), members(&report), bays(&report)))?;
@@ -59,8 +60,16 @@ fn headline(report: &Report) -> String {
     };
     let upgrade = report.upgrade.as_ref().and_then(super::upgrade::pending).unwrap_or_default();
     let alarms: String = report.alarms.iter().map(|alarm| format!("alarm: {alarm}\n")).collect();
+    let tolerance = match report.tolerated_failures() {
+        _ if report.outage().is_some() => String::new(),
+        0 => "the group survives no further failure of a voter\n".to_owned(),
+        1 => "the group survives 1 more failure of a voter\n".to_owned(),
+        count => format!("the group survives {count} more failures of voters\n"),
+    };
+    let abstentions: String = report.abstentions().map(|line| line + "\n").collect();
     format!(
-        "Raft group {}: {health}\n{leader}; {alive} of {voters} voters up, {quorum} needed; {bays}; log at {}; version {}\n{alarms}{age}{upgrade}",
+        "Raft group {}: {health}\n{leader}; {alive} of {voters} voters up, {quorum} needed; {bays}; log at {}; version {}\n\
+         {tolerance}{abstentions}{alarms}{age}{upgrade}",
         report.cluster, report.applied, report.program
     )
 }
@@ -123,6 +132,9 @@ mod tests {
         assert!(headline(&report).contains("degraded, one more failure loses the quorum"), "{}", headline(&report));
         report.members.iter_mut().for_each(|member| member.reachable = true);
         assert!(headline(&report).contains("healthy"), "{}", headline(&report));
+        assert!(headline(&report).contains("survives 1 more failure"), "{}", headline(&report));
+        report.members[2].voter = false;
+        assert!(headline(&report).contains("survives no further failure"), "{}", headline(&report));
         report.leader = None;
         assert!(headline(&report).contains("cannot write"), "{}", headline(&report));
     }

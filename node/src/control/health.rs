@@ -45,6 +45,14 @@ impl Report {
         }
     }
 
+    /// Describes each voter that responds, but is of no use to a quorum until it is repaired.
+    pub fn abstentions(&self) -> impl Iterator<Item = String> {
+        self.members.iter().filter(|member| member.voter).filter_map(|member| {
+            let reason = member.unready.as_deref().filter(|reason| reason.starts_with(raft::Unready::Repairing.as_str()))?;
+            Some(format!("member {} is up, but does not vote: {reason}", member.number))
+        })
+    }
+
     /// Whether two sets of voters each need a majority.
     pub fn is_joint(&self) -> bool {
         self.voter_sets.len() > 1

@@ -53,13 +53,14 @@ pub(super) struct LocalStatus {
     ahead_ms: Option<i64>,
 }
 
-/// Encodes the response to [`METHOD`].
-pub fn encode_local_status(handle: &Handle, keyring: Option<&Keyring>) -> Bytes {
+/// Encodes the response to [`METHOD`]. `further` are the alarms that Raft does not know.
+pub fn encode_local_status(handle: &Handle, keyring: Option<&Keyring>, further: impl Iterator<Item = String>) -> Bytes {
     let status = handle.status();
     let keys = keyring.map(Keyring::names).unwrap_or_default();
     let now_ms = handle.platform().wall.now_ms();
     let unready = status.unready.map(|reason| reason.as_str().to_owned());
     let mut alarms = status.alarms();
+    alarms.extend(further);
     if handle.disk().low && status.learners.contains_key(&status.member) {
         alarms.push(format!("the disk of learner {} is nearly full", status.member));
     }

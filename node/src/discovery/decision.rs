@@ -15,6 +15,13 @@ pub(super) struct Answer<'a> {
     pub(super) response: Result<Description, String>,
 }
 
+impl Description {
+    /// Whether its sender belongs to this installation. The lists of peers differ while the group is resized, but they overlap.
+    pub(super) fn shares_a_peer(&self, answers: &[Answer<'_>]) -> bool {
+        answers.iter().any(|answer| self.peers.iter().any(|name| name == answer.peer))
+    }
+}
+
 #[derive(Debug)]
 pub(super) enum Decision<'a> {
     Create,
@@ -31,8 +38,7 @@ pub(super) fn decide<'a>(process: Uuid, answers: &'a [Answer<'a>]) -> Result<Dec
     let (mut heard, mut silent) = (Vec::new(), Vec::new());
     for Answer { peer, response } in answers {
         match response {
-            // The lists differ while the group is resized, but they overlap.
-            Ok(other) if other.peers.iter().any(|name| expected.contains(&name.as_str())) => heard.push((*peer, other)),
+            Ok(other) if other.shares_a_peer(answers) => heard.push((*peer, other)),
             Ok(_) => silent.push(format!("{peer}: it belongs to another installation")),
             Err(reason) => silent.push(format!("{peer}: {reason}")),
         }

@@ -9,17 +9,19 @@
 //! * Only the first peer creates a group, under a random ID. It serves no request until a second voter has joined, so that the loss of its
 //!   own disk cannot erase every trace of an acknowledged write.
 //! * An empty directory always gets a new member ID.
+//! * A member with data serves no request while most peers are in another group (`other_group`).
 
 pub(crate) mod credentials;
 mod decision;
 mod invitation;
+mod other_group;
 mod search;
 mod server;
 mod wire;
 
 use std::{
     convert::Infallible,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 
@@ -29,7 +31,10 @@ use raft::{
     Consistency, Handle, PeerTls,
     platform::{Listener, Platform},
 };
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
@@ -54,6 +59,7 @@ pub(crate) struct LocalPeer {
     group: OnceLock<Uuid>,
     /// Set once Raft runs.
     handle: OnceLock<Handle>,
+    alarm: watch::Sender<Option<String>>,
 }
 
 /// The discovery port. It answers only while [`Discovery::serve_during`] or [`run`] is polled.
@@ -85,8 +91,13 @@ impl Discovery {
             process: platform.rng.uuid(),
             group: group.map_or_else(OnceLock::new, OnceLock::from),
             handle: OnceLock::new(),
+            alarm: watch::Sender::default(),
         });
         Ok(Self { serving: Box::pin(server::serve(Arc::clone(&local), listener)), local })
+    }
+
+    pub(crate) fn local(&self) -> Weak<LocalPeer> {
+        Arc::downgrade(&self.local)
     }
 
     /// Answers peers while `work` runs.
@@ -104,10 +115,11 @@ impl Discovery {
     }
 }
 
-/// Answers peers until `stop`, if discovery is configured.
-pub(crate) async fn run(discovery: Option<Discovery>, stop: CancellationToken) {
-    if let Some(mut discovery) = discovery {
-        discovery.serve_during(|_| stop.cancelled()).await;
+/// Answers peers until `stop`, if discovery is configured. Tells `fatal` if this member must stop serving; its next start then waits.
+pub(crate) async fn run(discovery: Option<Discovery>, stop: CancellationToken, fatal: watch::Sender<Option<String>>) {
+    let Some(mut discovery) = discovery else { return };
+    if let Some(reason) = stop.run_until_cancelled(discovery.serve_during(|local| async move { local.outnumbered().await })).await {
+        fatal.send_replace(Some(reason));
     }
 }
 
@@ -120,17 +132,18 @@ impl LocalPeer {
         self.credentials.for_member(group, member)
     }
 
-    /// Starts to invite empty peers. The member that created the group returns only once a second voter has joined.
+    /// Starts to invite empty peers. Returns once this member may serve requests: the one that created the group needs a second voter.
     ///
     /// # Errors
     /// Fails if Raft stops meanwhile.
     pub(crate) async fn attach(&self, handle: Handle) -> Result<(), Error> {
         let handle = self.handle.get_or_init(|| handle);
-        if self.peers.len() == 1 || handle.member() != MemberId(1) || may_serve(handle).await {
-            return Ok(());
-        }
-        tracing::info!("waiting for a second voter before serving requests");
         let joined = async {
+            self.wait_while_outnumbered().await;
+            if self.peers.len() == 1 || handle.member() != MemberId(1) || may_serve(handle).await {
+                return;
+            }
+            tracing::info!("waiting for a second voter before serving requests");
             while !may_serve(handle).await {
                 sleep(VOTER_POLL).await;
             }

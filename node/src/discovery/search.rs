@@ -58,10 +58,15 @@ impl LocalPeer {
         }
     }
 
-    async fn round(&self, unused: Option<&Identity>) -> Result<Found, String> {
+    /// Asks each entry of `discovery.peers` for its description.
+    pub(super) async fn ask_all(&self) -> Vec<Answer<'_>> {
         let request = &Request::Describe { address: self.address.clone() };
         let describe = |peer| async move { Answer { peer, response: self.ask(peer, request, DESCRIBE_TIMEOUT).await } };
-        let answers = join_all(self.peers.iter().map(String::as_str).map(describe)).await;
+        join_all(self.peers.iter().map(String::as_str).map(describe)).await
+    }
+
+    async fn round(&self, unused: Option<&Identity>) -> Result<Found, String> {
+        let answers = self.ask_all().await;
         let (group, members) = match decide(self.process, &answers)? {
             Decision::Create => {
                 tracing::info!("no peer has data; creating a Raft group");

@@ -15,6 +15,8 @@ pub(super) fn evaluate(report: &Report) -> Vec<Finding> {
     let down: Vec<String> = report.members.iter().filter(|row| row.is_missing()).map(|row| row.number.to_string()).collect();
     if let Some(reason) = report.outage() {
         let cure = "start or reconnect a majority of the voters; if it is gone for good, see `jeroboam recover`";
+        // A voter that is already up is the cheaper way to a quorum.
+        let cure = report.abstentions().map(|abstention| abstention + ". Otherwise, ").collect::<String>() + cure;
         findings.push(Finding::fail(CHECK, format!("member {member} cannot write: {reason}"), cure));
     } else if !down.is_empty() {
         let found = format!("the Raft group is degraded; these members are down or not ready: {}", down.join(", "));

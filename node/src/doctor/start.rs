@@ -104,6 +104,7 @@ fn rehearse(config: &Config, copy: &DirectoryCopy, platform: &Platform) -> Resul
 /// Adds the checks that a start makes once Raft runs.
 fn restarts(config: &Config, store: &Store) -> Result<(Finding, String), Error> {
     let (group, member) = (store.identity().cluster, MemberId(store.identity().member));
+    plan::require_recorded_membership(config, store)?;
     let view = store.state.view().map_err(membership::directory_error)?;
     // After a crash the state lacks the end of the log, which only Raft can apply.
     if store.state.applied().is_some_and(|applied| applied.index >= store.log.last_index()) {
@@ -120,7 +121,8 @@ fn restarts(config: &Config, store: &Store) -> Result<(Finding, String), Error> 
         }
         (None, None) => Finding::good(CHECK, format!("the member will restart as member {member} of Raft group {group}")),
     };
-    Ok((finding, encryption::active_key(&*view)?))
+    // The state of an unfinished join may name a retired key.
+    Ok((finding, if membership::Join::is_marked(store)? { String::new() } else { encryption::active_key(&*view)? }))
 }
 
 fn platform() -> Platform {

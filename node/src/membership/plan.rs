@@ -108,17 +108,32 @@ pub(crate) fn open_for_discovery(
 /// # Errors
 /// Fails if this member has a membership record, and its state has never had a second member.
 pub(crate) fn require_recorded_peers(config: &Config, group: Uuid, member: MemberId, view: &dyn model::View) -> Result<(), Error> {
-    let records = Records::of(config).files(group, member);
-    if member != FIRST || has_had_peers(view) || records.is_empty() {
+    if member != FIRST || has_had_peers(view) || Records::of(config).files(group, member).is_empty() {
         return Ok(());
     }
-    Err(Error::Directory(format!(
-        "{} has gone back to a state from before the other members of Raft group {group} were invited (see {}). Empty it, run \
+    Err(outdated(config, group, member))
+}
+
+/// Refuses any later copy whose member is the only voter, if the membership has changed since. With other voters, those repair the copy.
+///
+/// An only voter flushes a change before it is committed, so a power loss cannot cause this.
+///
+/// # Errors
+/// Fails if the store is such a copy.
+pub(crate) fn require_recorded_membership(config: &Config, store: &Store) -> Result<(), Error> {
+    let (group, member) = (store.identity().cluster, MemberId(store.identity().member));
+    let is_outdated = raft::leads_alone_before(store, Records::of(config).membership_index(group, member));
+    if is_outdated.map_err(|error| Error::Directory(error.to_string()))? { Err(outdated(config, group, member)) } else { Ok(()) }
+}
+
+fn outdated(config: &Config, group: Uuid, member: MemberId) -> Error {
+    Error::Directory(format!(
+        "{} has gone back to a state from before the other members of Raft group {group} last changed (see {}). Empty it, run \
          `jeroboam member remove {member}` and `jeroboam member add` on a running member, and start with that token. If no other member is \
          left, run `jeroboam recover`",
         config.member.data_dir.display(),
-        records.join(" and ")
-    )))
+        Records::of(config).files(group, member).join(" and ")
+    ))
 }
 
 fn open(disk: Arc<RocksDisk>, group: Option<Uuid>) -> Result<Option<Store>, Error> {

@@ -47,6 +47,9 @@ struct Record {
     address: String,
     /// The other members' peer addresses.
     peers: BTreeMap<u64, String>,
+    /// The log index of the newest membership that the member has applied; 0 from earlier releases.
+    #[serde(default)]
+    membership_index: u64,
 }
 
 /// A directory for records.
@@ -81,7 +84,7 @@ impl Records {
     pub(crate) fn write_offline(layers: &Layers, group: Uuid, member: MemberId, address: &str) -> Result<(), Error> {
         let (record_dir, tls_dir) = (layers.path("cluster.record_dir")?, layers.path("peer.tls_dir")?);
         let records = Self::new(&layers.data_dir()?, record_dir.as_deref(), tls_dir.as_deref(), address);
-        if let Err(reason) = records.write(group, member, &BTreeMap::new()) {
+        if let Err(reason) = records.write(group, member, &BTreeMap::new(), 0) {
             eprintln!("jeroboam: warning: {reason}");
         }
         Ok(())
@@ -114,9 +117,15 @@ impl Records {
     }
 
     /// Writes the record durably to every place that does not have it yet. The error says that no place has it, and why.
-    pub(super) fn write(&self, raft_group: Uuid, member: MemberId, peers: &BTreeMap<u64, String>) -> Result<(), String> {
+    pub(super) fn write(
+        &self,
+        raft_group: Uuid,
+        member: MemberId,
+        peers: &BTreeMap<u64, String>,
+        membership_index: u64,
+    ) -> Result<(), String> {
         let Self { certificate_group, data_dir, address, .. } = self.clone();
-        let record = Record { raft_group, member: member.0, certificate_group, data_dir, address, peers: peers.clone() };
+        let record = Record { raft_group, member: member.0, certificate_group, data_dir, address, peers: peers.clone(), membership_index };
         let text = serde_json::to_string_pretty(&record).map_err(|error| error.to_string())? + "\n";
         let write = |place: &Place| {
             if self.configured.as_ref() == Some(&place.directory) {
@@ -141,6 +150,11 @@ impl Records {
     /// Returns the other members that the records of this member name.
     pub(super) fn peers(&self, group: Uuid, member: MemberId) -> BTreeMap<u64, String> {
         self.places.iter().filter_map(|place| read(&place.file(group, member))).flat_map(|record| record.peers).collect()
+    }
+
+    /// Returns the log index of the newest membership in the records of this member.
+    pub(super) fn membership_index(&self, group: Uuid, member: MemberId) -> u64 {
+        self.places.iter().filter_map(|place| read(&place.file(group, member))).map(|record| record.membership_index).max().unwrap_or(0)
     }
 
     /// Checks that no record forbids a new Raft group. With TLS, `certificate_group` is the group that would be created.
@@ -256,11 +270,12 @@ mod tests {
     fn members_that_share_their_places_keep_separate_records() {
         let root = tempfile::tempdir().unwrap();
         let [first, second, new] = [("data", "a:1"), ("data.2", "a:2"), ("dat", "a:3")].map(|(name, at)| records(root.path(), name, at));
-        first.write(GROUP, MemberId(1), &BTreeMap::from([(2, "a:2".to_owned())])).unwrap();
-        second.write(GROUP, MemberId(2), &BTreeMap::new()).unwrap();
+        first.write(GROUP, MemberId(1), &BTreeMap::from([(2, "a:2".to_owned())]), 7).unwrap();
+        second.write(GROUP, MemberId(2), &BTreeMap::new(), 0).unwrap();
         let refusal = first.require_none(None).unwrap_err().to_string();
         assert!(refusal.matches("member-1.").count() == 2 && !refusal.contains("member-2."), "{refusal}");
         assert_eq!(first.peers(GROUP, MemberId(1)).len(), 1);
+        assert_eq!([1, 2].map(|member| first.membership_index(GROUP, MemberId(member))), [7, 0]);
         new.require_none(None).unwrap();
         assert!(new.require_none(Some(GROUP)).is_err(), "a certificate of the same group");
         assert!(records(root.path(), "moved", "a:1").require_none(None).is_err(), "the same member on a new disk");
@@ -270,13 +285,13 @@ mod tests {
     fn another_groups_record_counts_only_if_it_is_unreadable_or_was_written_beside_this_certificate() {
         let root = tempfile::tempdir().unwrap();
         let records = records(root.path(), "data", "a:1");
-        records.write(OTHER, MemberId(1), &BTreeMap::new()).unwrap();
+        records.write(OTHER, MemberId(1), &BTreeMap::new(), 0).unwrap();
         records.require_none(Some(GROUP)).unwrap();
         let torn = root.path().join(format!("data.member-2.{OTHER}.record.new"));
         fs::write(&torn, "{").unwrap();
         assert!(records.require_none(Some(GROUP)).unwrap_err().to_string().ends_with(".record.new"));
         fs::remove_file(torn).unwrap();
-        Records { certificate_group: Some(GROUP), ..records.clone() }.write(OTHER, MemberId(1), &BTreeMap::new()).unwrap();
+        Records { certificate_group: Some(GROUP), ..records.clone() }.write(OTHER, MemberId(1), &BTreeMap::new(), 0).unwrap();
         assert!(records.require_none(Some(GROUP)).is_err());
     }
 

@@ -14,14 +14,14 @@ use raft::{
 use tokio::{
     sync::Mutex,
     task::spawn_blocking,
-    time::{Instant, sleep, timeout},
+    time::{Instant, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::record::Records;
 
-/// The interval at which the record is brought up to date. It also returns to a `peer.tls_dir` that was replaced.
+/// The record is written after each change of the membership, and this often, so that it returns to a `peer.tls_dir` that was replaced.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// A place may be on a file system that hangs, which must not stop Raft.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,10 +50,10 @@ impl RecordKeeper {
         Self { writer: records.map(writer).map(Arc::new) }
     }
 
-    /// Writes the record. Without `peers`, it keeps those that are recorded.
-    pub(super) async fn write(&self, peers: Option<BTreeMap<u64, String>>) {
+    /// Writes the record. Without `peers`, it keeps those that are recorded. The recorded index never falls.
+    pub(super) async fn write(&self, peers: Option<BTreeMap<u64, String>>, membership_index: u64) {
         if let Some(writer) = &self.writer {
-            writer.write(peers).await;
+            writer.write(peers, membership_index).await;
         }
     }
 
@@ -69,9 +69,10 @@ impl RecordKeeper {
     pub(crate) async fn run(self, handle: Handle, stop: CancellationToken) {
         let keep = async {
             first_invitation(&handle).await;
+            let mut index = 0;
             loop {
-                self.write(Some(peers(&handle))).await;
-                sleep(INTERVAL).await;
+                self.write(Some(peers(&handle)), index).await;
+                index = handle.next_membership(index, Instant::now() + INTERVAL).await;
             }
         };
         stop.run_until_cancelled(keep).await;
@@ -79,13 +80,14 @@ impl RecordKeeper {
 }
 
 impl Writer {
-    async fn write(self: &Arc<Self>, peers: Option<BTreeMap<u64, String>>) {
+    async fn write(self: &Arc<Self>, peers: Option<BTreeMap<u64, String>>, membership_index: u64) {
         let writer = self.clone();
         let write = async {
             let mut written = self.written.clone().lock_owned().await;
             spawn_blocking(move || {
                 let Self { records, group, member, .. } = &*writer;
-                let result = records.write(*group, *member, &peers.unwrap_or_else(|| records.peers(*group, *member)));
+                let index = membership_index.max(records.membership_index(*group, *member));
+                let result = records.write(*group, *member, &peers.unwrap_or_else(|| records.peers(*group, *member)), index);
                 if let (Err(reason), None | Some(true)) = (&result, *written) {
                     tracing::warn!("{reason}");
                 }
@@ -111,7 +113,7 @@ struct GuardedNetwork {
 impl Network for GuardedNetwork {
     async fn connect(&self, address: &str) -> io::Result<BoxedIo> {
         if !self.writer.attempted.is_cancelled() && address != self.writer.records.address {
-            self.writer.write(None).await;
+            self.writer.write(None, 0).await;
         }
         self.network.connect(address).await
     }

@@ -141,21 +141,64 @@ fn a_restored_member_that_is_emptied_refuses_to_bootstrap() {
 }
 
 #[test]
-fn a_copy_from_before_the_first_invitation_does_not_lead_a_second_group() {
+fn no_copy_in_which_a_member_was_the_only_voter_leads_a_second_group() {
     let directory = tempfile::tempdir().unwrap();
     let [mut first, mut second] = ["1", "2"].map(|name| Member::new(&directory.path().join(name)));
-    let copy = directory.path().join("copy");
+    let mut copies = Vec::new();
+    let mut copy = |member: &mut Member| {
+        assert_eq!(member.stop(), Some(0));
+        copies.push(copy_data(member));
+        bootstraps(member);
+    };
     bootstraps(&mut first);
-    assert_eq!(first.stop(), Some(0));
-    assert!(std::process::Command::new("cp").arg("-a").args([&first.data, &copy]).status().unwrap().success());
-    bootstraps(&mut first);
-    second.start(&["--token", &token(&first)]);
-    second.status_with("2 of 2 voters up");
+    copy(&mut first);
+    let token = token(&first);
+    copy(&mut first);
+    second.start(&["--token", &token, "--set=cluster.promote=false"]);
+    second.status();
+    copy(&mut first);
+    said(&first.ask(&["member", "promote", "2"]));
+
+    // A member that has just become the only voter restarts after a crash.
+    said(&first.ask(&["member", "demote", "1"]));
     second.kill();
-    first.kill();
-    wipe(&first);
-    fs::rename(&copy, &first.data).unwrap();
-    assert!(refusal(&first).contains("has gone back to a state from before the other members"));
+    let of_second = copy_data(&second);
+    bootstraps(&mut second);
+    said(&second.ask(&["member", "promote", "1"]));
+    first.status_with("2 of 2 voters up");
+    assert_eq!([second.stop(), first.stop()], [Some(0); 2]);
+
+    for (member, put_back) in copies.into_iter().map(|copy| (&first, copy)).chain([(&second, of_second)]) {
+        put_back();
+        assert!(refusal(member).contains("has gone back to a state from before the other members"));
+    }
     said(&first.ask(&["recover", "--yes"]));
     bootstraps(&mut first);
+}
+
+#[test]
+fn a_moved_member_beside_a_dead_voter_names_the_way_to_a_quorum() {
+    let directory = tempfile::tempdir().unwrap();
+    let [mut first, mut second] = pair(directory.path(), false);
+    let mut third = Member::new(&directory.path().join("3"));
+    third.start(&["--token", &token(&first)]);
+    second.status_with("survives 1 more failure");
+    third.kill();
+    assert_eq!(second.stop(), Some(0));
+    copy_data(&second)();
+    second.start(&[]);
+    let advice = "delete the file REPAIR";
+    wait_until("the log has the advice", || second.program.read_log().contains(advice));
+    for command in [&["status"][..], &["doctor", "--set=peer.insecure=true", "--set=drivers.docker.endpoint="]] {
+        for member in [&first, &second] {
+            wait_until("the command has the advice", || {
+                let shown = String::from_utf8(member.ask(command).stdout).unwrap();
+                shown.contains("member 2 is up, but does not vote") && shown.contains(advice)
+            });
+        }
+    }
+    assert_eq!(second.stop(), Some(0));
+    fs::remove_file(second.data.join("REPAIR")).unwrap();
+    second.start(&[]);
+    first.status_with("survives no further failure");
 }

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Member, complaint, free_port, post, run, said, send};
+use super::{Member, complaint, free_port, group::wait_until, post, run, said, send};
 
 struct Peer {
     member: Member,
@@ -103,6 +103,37 @@ fn peers_form_one_group_and_a_wiped_first_peer_rejoins_under_a_new_id() {
     assert!(status.contains("200"), "{status} {body}");
     let gone = first.member.ask(&["member", "drain", "1"]);
     assert!(complaint(&gone).contains("there is no member 1"), "{}", complaint(&gone));
+}
+
+#[test]
+fn a_recovered_peer_does_not_serve_beside_its_former_group() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut peers = peers(directory.path());
+    peers.iter_mut().for_each(Peer::start);
+    peers.iter_mut().for_each(|peer| drop(peer.member.status_with("3 of 3 voters up")));
+    peers.iter_mut().for_each(|peer| peer.member.kill());
+    let [first, second, recovered] = &mut peers;
+    said(&recovered.member.ask(&["recover", "--yes"]));
+    let alarm = "alarm: not all peers are in Raft group";
+
+    // One old volume has no quorum, and does not stop the new group.
+    recovered.start();
+    first.start();
+    recovered.member.status_with(alarm);
+    second.start();
+    assert_eq!(recovered.member.wait().code(), Some(5));
+    recovered.start();
+    wait_until("the start waits", || recovered.member.program.read_log().contains("this member serves no request"));
+    first.member.status_with(alarm);
+    assert!(complaint(&recovered.member.ask(&["status"])).contains("no member is running"));
+
+    for peer in [first, second] {
+        peer.member.kill();
+        fs::remove_dir_all(&peer.member.data).unwrap();
+        peer.start();
+    }
+    recovered.member.status_with("3 of 3 voters up");
+    recovered.member.status_with(": healthy");
 }
 
 #[test]

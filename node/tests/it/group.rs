@@ -39,6 +39,16 @@ pub(crate) fn token(member: &Member) -> String {
     said(&member.ask(&["member", "add", "--quiet"])).trim().to_owned()
 }
 
+/// Copies a stopped member's data directory, and returns the step that puts the copy in its place.
+pub(crate) fn copy_data(member: &Member) -> impl FnOnce() + use<> {
+    let (data, place) = (member.data.clone(), tempfile::tempdir().unwrap());
+    assert!(std::process::Command::new("cp").arg("-a").args([&data, place.path()]).status().unwrap().success());
+    move || {
+        std::fs::remove_dir_all(&data).unwrap();
+        std::fs::rename(place.path().join("data"), &data).unwrap();
+    }
+}
+
 pub(crate) fn tls_dir(member: &Member) -> &Path {
     member.tls.as_ref().unwrap()
 }

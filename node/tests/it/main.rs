@@ -29,6 +29,7 @@ mod doctor;
 mod engine_id;
 mod group;
 mod input_files;
+mod joining;
 mod json_output;
 mod large_objects;
 mod member;

@@ -26,6 +26,8 @@ pub enum Unready {
     CatchingUp,
     /// The log or vote may have gone backwards, and the peers have not repaired it yet.
     Repairing,
+    /// The same without a known loss, as in a copied directory. An operator may know that it is current.
+    Copied,
     /// A quorum of the voters has lost data.
     DataLost,
     /// The member holds committed entries that the leader lacks.
@@ -47,6 +49,10 @@ impl Unready {
             Self::OneWayLink => "this member hears the leader, but cannot connect to it",
             Self::CatchingUp => "this member is catching up with the leader",
             Self::Repairing => "this member's data may have gone backwards, and it waits for its peers to repair it",
+            Self::Copied => {
+                "this member's data may have gone backwards, and it waits for its peers to repair it; if its data directory was only moved or \
+                 copied after its last stop, stop it, delete the file REPAIR there, and start it again"
+            }
             Self::DataLost => "a quorum of the voters has lost data; see `jeroboam recover`",
             Self::Conflict => "this member holds acknowledged writes that the Raft group has lost; see `jeroboam recover`",
             Self::DiskStalled => "this member's disk does not respond",
@@ -70,6 +76,8 @@ pub(crate) fn unready(core: &MemberCore) -> Option<Unready> {
         Unready::DiskStalled
     } else if shared.store.repair.phase() == Phase::Conflict {
         Unready::Conflict
+    } else if matches!(shared.store.repair.phase(), Phase::Probing { known_loss: false }) {
+        unless_lost(Unready::Copied)
     } else if !shared.store.repair.is_intact() {
         unless_lost(Unready::Repairing)
     } else if recent(shared.liveness.quorum.age(shared.read.progress.applied())) || leads_alone(core) {

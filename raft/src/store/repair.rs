@@ -20,7 +20,7 @@ use storage::Repair;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    Error,
+    Error, Unready,
     member_core::MemberCore,
     quorum::majority,
     store::{
@@ -84,23 +84,23 @@ pub(crate) async fn check(core: &MemberCore) -> Result<(), Error> {
         return Err(Error::Storage(format!("{reason}; {advice}")));
     }
     tracing::warn!(reason, "this member needs repair, and does not vote until its peers have brought it up to date");
-    shared.store.repair.advance(Phase::Probing);
+    shared.store.repair.advance(Phase::Probing { known_loss: certain });
     Ok(())
 }
 
 /// Repairs this member, if [`check`] found that necessary.
 pub(crate) async fn run(core: Arc<MemberCore>) {
     core.shared.store.repair.checked().await;
-    if core.shared.store.repair.phase() == Phase::Probing
-        && let Err(error) = repair(&core).await
+    if let Phase::Probing { known_loss } = core.shared.store.repair.phase()
+        && let Err(error) = repair(&core, known_loss).await
     {
         core.shared.fail(&format!("the repair failed: {error}"));
     }
 }
 
-async fn repair(core: &MemberCore) -> Result<(), Error> {
+async fn repair(core: &MemberCore, known_loss: bool) -> Result<(), Error> {
     let shared = &core.shared;
-    let floor = find_floor(core).await?;
+    let floor = find_floor(core, known_loss).await?;
     if let Some(vote) = floor.vote {
         raise_vote(core, vote).await?;
     }
@@ -132,12 +132,11 @@ enum Verdict {
     Unbounded,
 }
 
-async fn find_floor(core: &MemberCore) -> Result<Floor, Error> {
+async fn find_floor(core: &MemberCore, known_loss: bool) -> Result<Floor, Error> {
     let shared = &core.shared;
     let own = shared.identity.member;
     let mut prober = Prober::new(core).await?;
     let mut reminder = Instant::now() + shared.liveness.timing.outage();
-    let known_loss = shared.store.directory().repair().map_err(Error::storage)?.is_some_and(|marker| marker.certain);
     loop {
         let mut reports = prober.round(|_| ()).await?;
         // A member that has not finished its own check cannot say whether it is intact.
@@ -149,7 +148,8 @@ async fn find_floor(core: &MemberCore) -> Result<Floor, Error> {
                 reminder = Instant::now() + REMINDER;
                 let missing: Vec<u64> =
                     prober.membership.voter_ids().filter(|voter| *voter != own.0 && !reports.contains_key(voter)).collect();
-                tracing::warn!(?missing, "the repair waits for other voters; if they are lost for good, see `jeroboam recover`");
+                let advice = if known_loss { "if they are lost for good, see `jeroboam recover`" } else { Unready::Copied.as_str() };
+                tracing::warn!(?missing, "the repair waits for other voters; {advice}");
             }
             Verdict::Incomplete => {}
         }

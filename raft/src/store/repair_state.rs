@@ -9,7 +9,10 @@ pub(crate) enum Phase {
     /// The probe at start has not ended, or the join token has not been accepted yet.
     Checking,
     /// Collecting reports from the other voters (step 1).
-    Probing,
+    Probing {
+        /// Whether entries are known to be missing. A copied directory may be complete.
+        known_loss: bool,
+    },
     /// Following a leader until the log reaches this entry (step 2).
     CatchingUp(Option<LogId>),
     Intact,
@@ -59,7 +62,7 @@ impl RepairState {
     /// Whether a candidate with this last entry has every entry that this member may have forgotten.
     pub(crate) fn allows_vote(&self, candidate: Option<LogId>) -> bool {
         match *self.0.borrow() {
-            Phase::Checking | Phase::Probing | Phase::Conflict => false,
+            Phase::Checking | Phase::Probing { .. } | Phase::Conflict => false,
             Phase::CatchingUp(floor) => candidate >= floor,
             Phase::Intact => true,
         }

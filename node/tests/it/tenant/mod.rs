@@ -3,6 +3,7 @@
 mod encryption;
 mod failover;
 mod kind;
+mod master_key;
 mod registry;
 mod serving;
 

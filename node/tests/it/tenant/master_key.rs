@@ -1,0 +1,107 @@
+//! Members that join or return after the master key was rotated.
+
+use std::fs;
+
+use super::Tenant;
+use crate::{
+    Member,
+    group::{token, wait_until},
+    said,
+};
+
+/// One voter with six clusters and their secrets.
+struct Rotation {
+    tenant: Tenant,
+    old: String,
+    new: String,
+}
+
+impl Rotation {
+    fn new() -> Self {
+        let tenant = Tenant::with_mocks(1);
+        tenant.text("template create k8s --coe kubernetes --driver attach --image none --field tls_disabled=true");
+        (0..6).for_each(|number| drop(tenant.text(&format!("cluster create c{number} -t k8s"))));
+        let old = fs::read_to_string(&tenant.members[0].settings["secrets.key_file"]).unwrap();
+        let rotation = Self { tenant, old, new: ::secrets::Keyring::generate().unwrap().text().unwrap().to_string() };
+        wait_until("all are complete", || rotation.tenant.text("cluster list").matches("CREATE_COMPLETE").count() == 6);
+        rotation.create_pods("before");
+        rotation
+    }
+
+    fn voter(&self) -> &Member {
+        &self.tenant.members[0]
+    }
+
+    fn create_pods(&self, name: &str) {
+        for number in 0..6 {
+            let manifest = format!("metadata: {{name: {name}{number}}}\nspec: {{containers: [{{name: c, image: i}}]}}");
+            fs::write(self.tenant.directory.path().join("pod.yaml"), manifest).unwrap();
+            self.tenant.text(&format!("pod create --cluster c{number} -f pod.yaml"));
+        }
+    }
+
+    /// Joins a learner with the old key.
+    fn join(&self, number: usize) -> Member {
+        let mut member = Member::new(&self.tenant.directory.path().join(number.to_string()));
+        member.settings = self.voter().settings.clone();
+        member.set("secrets.key_file", self.tenant.directory.path().join(format!("{number}.key")).to_str().unwrap());
+        give(&member, &self.old);
+        member.start(&["--token", &token(self.voter()), "--set=cluster.promote=false"]);
+        member.status();
+        member
+    }
+
+    fn rotate(&self) {
+        give(self.voter(), &format!("{}{}", self.new, self.old));
+        said(&self.voter().ask(&["config", "reload"]));
+        said(&self.voter().ask(&["secrets", "rotate", "--force"]));
+    }
+
+    /// Asks for an even spread, and returns the number of a member's clusters.
+    fn owned_by(&self, number: usize) -> u64 {
+        said(&self.voter().ask(&["ownership", "rebalance"]));
+        let status: serde_json::Value = serde_json::from_str(&said(&self.voter().ask(&["status", "--json"]))).unwrap();
+        status["members"][number - 1]["bays"].as_u64().unwrap()
+    }
+}
+
+fn give(member: &Member, keys: &str) {
+    fs::write(&member.settings["secrets.key_file"], keys).unwrap();
+}
+
+#[test]
+fn a_member_whose_state_names_a_retired_key_starts_with_the_new_one() {
+    let mut rotation = Rotation::new();
+    let mut learner = rotation.join(2);
+    assert_eq!(learner.stop(), Some(0));
+    rotation.rotate();
+    give(&learner, &rotation.new);
+    // Without the voter, it cannot catch up before it checks its key.
+    rotation.tenant.members[0].kill();
+    learner.start(&[]);
+    wait_until("it has started", || learner.ask(&["status", "--json"]).status.success());
+    rotation.tenant.members[0].start(&[]);
+    learner.status_with(": healthy");
+}
+
+#[test]
+fn a_member_that_cannot_decrypt_owns_nothing_until_it_has_the_key() {
+    let mut rotation = Rotation::new();
+    let _running = rotation.join(2);
+    wait_until("member 2 owns clusters", || rotation.owned_by(2) > 0);
+    rotation.rotate();
+    let joined = rotation.join(3);
+    for number in [2, 3] {
+        rotation.tenant.members[0].status_with(&format!("alarm: member {number} lacks the master key"));
+    }
+    wait_until("member 1 owns all", || {
+        assert_eq!(rotation.owned_by(3), 0);
+        rotation.owned_by(1) == 6
+    });
+    rotation.create_pods("during");
+    give(&joined, &rotation.new);
+    said(&joined.ask(&["config", "reload"]));
+    wait_until("member 3 owns clusters", || rotation.owned_by(3) > 0);
+    assert!(!rotation.tenant.members[0].status().contains("member 3 lacks"));
+    rotation.create_pods("after");
+}
