@@ -182,7 +182,7 @@ impl Handle {
 
     /// Registers the handler for calls from other members. Until then, calls fail with a retryable error.
     pub fn serve(&self, handler: Arc<dyn CallHandler>) {
-        self.core.shared.transport.handler.set(handler);
+        self.core.shared.call_handler.set(handler);
     }
 
     /// Returns the log time in milliseconds. It measures durations, and is not the wall-clock time.

@@ -16,7 +16,7 @@ use crate::{
     read::state::ReadState,
     store::state::StoreState,
     tasks::Tasks,
-    transport::{state::TransportState, wire::ClockReading},
+    transport::{state::HandlerSlot, wire::ClockReading},
     write::state::WriteState,
 };
 
@@ -39,7 +39,7 @@ pub(crate) struct Shared {
     pub(crate) read: ReadState,
     pub(crate) liveness: LivenessState,
     pub(crate) membership: MembershipState,
-    pub(crate) transport: TransportState,
+    pub(crate) call_handler: HandlerSlot,
     pub(crate) fatal: Fatal,
     pub(crate) tasks: Arc<Tasks>,
     pub(crate) counters: AtomicCounters,
@@ -69,7 +69,7 @@ impl Shared {
             read: ReadState::new(index),
             liveness: LivenessState::new(&settings),
             membership: MembershipState::default(),
-            transport: TransportState::default(),
+            call_handler: HandlerSlot::default(),
             fatal: Fatal::default(),
             tasks,
             counters: AtomicCounters::default(),

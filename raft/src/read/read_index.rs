@@ -109,9 +109,6 @@ pub(crate) fn serve(core: Arc<MemberCore>, from: MemberId, requests: Streaming<B
             let wire::ReadIndexRequest { vote } = wire::read("read-index request", request?)?;
             let follower = vote.map(|vote| FollowerVote { member: from.0, vote: vote.into() });
             let index = round(&core, follower).await;
-            if let Some(index) = index {
-                core.shared.transport.commit_notices.request(from, index);
-            }
             Ok(wire::encode(&wire::ReadIndexResponse { index }))
         }
     })

@@ -98,7 +98,7 @@ fn address(core: &MemberCore, to: MemberId) -> Result<String, Error> {
 }
 
 fn handler(core: &MemberCore) -> Result<Arc<dyn CallHandler>, Refused> {
-    core.shared.transport.handler.get().ok_or_else(|| Refused::transient("this member is starting"))
+    core.shared.call_handler.get().ok_or_else(|| Refused::transient("this member is starting"))
 }
 
 /// Starts a unary call's task, which is aborted when the caller disconnects or gives up.

@@ -9,7 +9,6 @@
 
 pub(crate) mod calls;
 mod client;
-mod commit_notices;
 mod connect;
 pub mod handler;
 mod network;

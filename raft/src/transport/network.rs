@@ -202,7 +202,7 @@ impl RaftNetworkV2<Types> for Connection {
                 return Ok(stream::iter([self.heartbeat(first).await]).boxed() as BoxStream<'s, _>);
             }
             let shared = self.shared.clone();
-            let appends = shared.transport.commit_notices.filter(self.to, stream::iter([first]).chain(input));
+            let appends = stream::iter([first]).chain(input);
             let requests = appends.map(move |request| wire::encode(&with_health(&shared, request)));
             // The stream lives as long as it is used; keep-alive pings of the connection end it when the other member falls silent.
             let responses = self

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use crate::{CallHandler, transport::commit_notices::CommitNotices};
+use crate::CallHandler;
 
 /// Holds the call handler, which is registered once the application has started.
 #[derive(Default)]
@@ -15,11 +15,4 @@ impl HandlerSlot {
     pub(crate) fn get(&self) -> Option<Arc<dyn CallHandler>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
-}
-
-/// The transport's part of the member's state.
-#[derive(Default)]
-pub(crate) struct TransportState {
-    pub(crate) handler: HandlerSlot,
-    pub(crate) commit_notices: CommitNotices,
 }

@@ -23,18 +23,13 @@ async fn holders(cluster: &Simulated, name: &str) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_in_a_large_group_do_the_other_followers_wait_for_a_heartbeat() {
-    for (size, at_once) in [(5, 5), (7, 2)] {
-        let (cluster, mut counts) = (Simulated::of(size, Settings::default()).await, Vec::new());
-        // A heartbeat may follow one of the writes at once.
-        for _ in 0..3 {
-            let name = cluster.write(2).await;
-            sleep(AT_ONCE).await;
-            counts.push(holders(&cluster, &name).await);
-            sleep(cluster.settings.heartbeat).await;
-            assert_eq!(holders(&cluster, &name).await, cluster.members.len());
-        }
-        assert_eq!(counts.iter().min(), Some(&at_once), "{counts:?}");
+async fn every_follower_learns_of_a_commit_at_once() {
+    let cluster = Simulated::of(7, Settings::default()).await;
+    // A heartbeat may follow one of the writes at once.
+    for _ in 0..3 {
+        let name = cluster.write(2).await;
+        sleep(AT_ONCE).await;
+        assert_eq!(holders(&cluster, &name).await, 7);
     }
 }
 
@@ -52,10 +47,9 @@ async fn writes_and_linearizable_reads_never_wait_for_a_heartbeat() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_survives_the_only_members_that_knew_of_its_commit() {
+async fn a_write_survives_its_leader_and_the_member_that_acknowledged_it() {
     let (mut cluster, name) = (Simulated::of(7, Settings::default()).await, fresh_name());
     let index = done(cluster.handle(2).write(create(&name, 1), soon()).await.unwrap());
-    assert_eq!(holders(&cluster, &name).await, 2);
     cluster.isolate(&[1, 2]);
     cluster.kill(1).await;
     cluster.kill(2).await;

@@ -107,7 +107,6 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     steps.run("fault scenarios", || campaign("scenarios"))?;
     steps.run("combined faults: registers, 3 members", || campaign("faults --seeds 0..6"))?;
     steps.run("combined faults: ownership, 5 members", || campaign("faults --seeds 0..3 --members 5 --workload ownership"))?;
-    // Only the leader of more than five withholds commit notices.
     steps.run("combined faults: registers, 7 members", || campaign("faults --seeds 0..3 --members 7"))?;
     // Always the same cells, so that the result does not depend on luck; `make chaos` runs all of them.
     steps.run("crash matrix: 40 cells", || cmd!("{chaos} matrix --sample 40 --seed 40").run())?;
