@@ -50,6 +50,11 @@ impl Shared {
         Ok(self.handle.read(Consistency::Linearizable, self.deadline()).await?.view)
     }
 
+    /// Returns the name of the master key of the stored secrets, according to the local state; empty if there are none.
+    pub(crate) async fn active_key(&self) -> Result<String, TaskError> {
+        Ok(model::cluster_secrets::query::wrapped_by(&*self.view().await?)?)
+    }
+
     /// Returns the deadline for one Raft request.
     pub(crate) fn deadline(&self) -> Instant {
         Instant::now() + self.settings.write

@@ -150,7 +150,9 @@ pub(crate) async fn alarm(keyring: Option<&Keyring>, handle: &Handle) -> Option<
     let is_current = handle.unready().is_none();
     let key = active_key(&*handle.read(Consistency::Stale, Instant::now()).await.ok()?.view).ok()?;
     let is_missing = is_current && !key.is_empty() && keyring.is_none_or(|keyring| !keyring.names().contains(&key));
-    is_missing.then(|| format!("member {} lacks the master key {key}, and cannot decrypt; copy it from another member", handle.member()))
+    // A member without any key watches no file.
+    let (member, restart) = (handle.member(), if keyring.is_none() { ", and restart it" } else { "" });
+    is_missing.then(|| format!("member {member} lacks the master key {key}, and cannot decrypt; give it another member's key{restart}"))
 }
 
 /// Returns the name of the key that encrypts the stored secrets; empty if there are none.
@@ -172,7 +174,7 @@ pub(crate) fn require_key(keyring: Option<&Keyring>, encrypted: &str) -> Result<
         Some(keyring) => {
             let present = keyring.names().join(" and ");
             let reason = format!("this member has only {present}, but the stored secrets are encrypted with the master key {encrypted}");
-            Err(config::Error(format!("[secrets]: {reason}; copy that key from another member")).into())
+            Err(config::Error(format!("[secrets]: {reason}; copy that key from another member, or from its backup")).into())
         }
         None => {
             tracing::warn!(key = encrypted, "this member has no master key and cannot decrypt secrets; copy the key from another member");

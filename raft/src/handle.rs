@@ -17,7 +17,7 @@ use crate::{
     member_core::MemberCore,
     membership::{self, Change, upgrade},
     store::compaction,
-    transport::calls,
+    transport::{Occupant, calls},
 };
 
 pub use crate::{
@@ -151,6 +151,12 @@ impl Handle {
     /// Returns the log index of the applied membership, once the one at `known` is replaced, or at the deadline.
     pub async fn next_membership(&self, known: u64, deadline: Instant) -> u64 {
         self.core.next_membership(known, deadline).await
+    }
+
+    /// Returns the ID of another Raft group that listens at this peer address, as after a recovery.
+    pub async fn other_group_at(&self, address: &str, deadline: Instant) -> Option<Uuid> {
+        let occupant = tokio::time::timeout_at(deadline, Box::pin(self.core.peers.identify(address))).await.ok()??;
+        if let Occupant::OtherGroup(group) = occupant { Some(group) } else { None }
     }
 
     /// Returns this member's view of itself and its peers.

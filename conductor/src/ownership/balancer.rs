@@ -184,7 +184,7 @@ impl Balancer {
         }
         let goal = self.goal(shared, leader).await?;
         let mut candidates = candidates::of(&self.cache.members, leader.grants, shared.member());
-        prefer_key_holders(&mut candidates, &self.cache.members);
+        prefer_key_holders(&mut candidates, &self.cache.members, &shared.active_key().await?);
         let patience = shared.settings.lease + shared.settings.margin;
         let clusters = self.cache.entries(patience);
         let mut plan = clusters.plan(&candidates, goal);

@@ -39,9 +39,10 @@ fn leader_weight(configured: u32, members: usize) -> u32 {
 }
 
 /// Hides a driver of a member without a master key, as long as a member with one can take its clusters. Without the key a member can
-/// neither authenticate to their engines nor read their specs. Existing assignments are not changed.
-pub(crate) fn prefer_key_holders(candidates: &mut [Candidate], members: &BTreeMap<u64, Member>) {
-    let has_key = |candidate: &Candidate| members.get(&candidate.member.0).is_some_and(|member| member.opens_secrets);
+/// neither authenticate to their engines nor read their specs. `active_key` is empty until the first secret is stored.
+pub(crate) fn prefer_key_holders(candidates: &mut [Candidate], members: &BTreeMap<u64, Member>, active_key: &str) {
+    let has_key =
+        |candidate: &Candidate| active_key.is_empty() || members.get(&candidate.member.0).is_some_and(|member| member.opens_secrets);
     // A silent member counts, because all are silent just after an election.
     let holders = candidates.iter().filter(|one| has_key(one) && one.lease_status != LeaseStatus::Lost && !one.draining);
     let offered: BTreeSet<String> = holders.flat_map(|holder| holder.drivers.iter().cloned()).collect();
@@ -85,7 +86,9 @@ mod tests {
         let members: BTreeMap<u64, Member> = (1..=3).map(member).collect();
         let heat = |candidates: &[Candidate]| {
             let mut candidates = candidates.to_vec();
-            prefer_key_holders(&mut candidates, &members);
+            prefer_key_holders(&mut candidates, &members, "");
+            assert!(candidates.iter().all(|candidate| candidate.drivers.contains("heat")), "no secret is stored");
+            prefer_key_holders(&mut candidates, &members, "key");
             assert!(candidates.iter().all(|candidate| candidate.drivers.contains("local")), "each has its own engine");
             assert!(candidates.iter().all(|candidate| candidate.drivers.contains("attach") == candidate.drivers.contains("heat")));
             candidates.iter().map(|candidate| candidate.drivers.contains("heat")).collect::<Vec<_>>()

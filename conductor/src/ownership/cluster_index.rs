@@ -150,7 +150,7 @@ impl ClusterIndex {
         if many { raft::platform::blocking(plan) } else { plan() }
     }
 
-    /// Whether every owner has the drivers of all its clusters, so that none must move to its Docker Engine.
+    /// Whether every owner has the drivers of all its clusters, so that none must move for that reason.
     fn owners_have_drivers(&self, candidates: &[Candidate]) -> bool {
         self.owners.iter().all(|((owner, _), owned)| {
             let candidate = candidates.iter().find(|candidate| candidate.member == *owner);

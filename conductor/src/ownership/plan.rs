@@ -2,7 +2,7 @@
 //!
 //! Rules, in order:
 //! 1. A member gets only clusters whose driver it has, and none while it is draining or silent.
-//! 2. A cluster stays with an owner that can continue (least movement).
+//! 2. A cluster stays with an owner that can continue (least movement). One without its driver hands it to a member with it.
 //! 3. Other clusters go to their pinned member; else back to their restarted owner; else to a member in their zone that stays within the
 //!    bound; else to the least loaded member. Heavy clusters go first, so that light ones fill the gaps.
 //! 4. A planned move (drain, pin, balance) only asks the owner to hand over, because its lease is still valid. The cluster is assigned
@@ -173,6 +173,8 @@ pub enum Choice {
     Least,
     /// The member has the cluster's Docker Engine, and the owner does not.
     Engine,
+    /// The member can use the cluster's driver, and the owner cannot.
+    Driver,
 }
 
 /// A cluster that no member can take.
@@ -363,7 +365,8 @@ impl<'a> Sorted<'a> {
     fn sort(&mut self, table: &mut LoadTable<'_>, entry: &'a ClusterEntry, goal: Goal) {
         let owner = entry.owner.map(|(member, _)| member);
         let needs = needs_owner(table, entry);
-        let stays = needs.is_none() && owner.and_then(|owner| table.member(owner)).is_none_or(|member| !member.draining);
+        let is_misplaced = goal >= Goal::Bounded && table.misplaced(entry);
+        let stays = needs.is_none() && !is_misplaced && owner.and_then(|owner| table.member(owner)).is_none_or(|member| !member.draining);
         if entry.pin.is_some_and(|pin| Some(pin) != owner || !stays) {
             self.pinned.push(entry);
         }
@@ -381,7 +384,7 @@ impl<'a> Sorted<'a> {
             self.leaving.push((entry, Reason::Pinned));
         } else if member.draining {
             self.leaving.push((entry, Reason::Drain));
-        } else if goal >= Goal::Bounded && table.misplaced(entry) {
+        } else if is_misplaced {
             self.leaving.push((entry, Reason::Balance));
         } else if goal >= Goal::Bounded && entry.pin != Some(owner) {
             self.staying.push(entry);

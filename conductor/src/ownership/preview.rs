@@ -43,7 +43,7 @@ pub(crate) async fn plan_for(shared: &Arc<Shared>, grants: &Grants, request: &Pl
             Goal::Requested
         }
     };
-    prefer_key_holders(&mut candidates, &cache.members);
+    prefer_key_holders(&mut candidates, &cache.members, &shared.active_key().await.map_err(|error| error.to_string())?);
     let patience = shared.settings.lease + shared.settings.margin;
     let plan = raft::platform::blocking(|| plan(&candidates, cache.entries(patience).all(), goal));
     Ok(to_response(&plan, usize::try_from(request.limit).unwrap_or(usize::MAX)))

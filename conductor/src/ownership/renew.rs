@@ -53,8 +53,10 @@ impl KeyCheck {
     async fn passes(&mut self, shared: &Shared) -> bool {
         let Some(keyring) = &shared.settings.keyring else { return true };
         // After a start, the local state may be from before a rotation.
-        let view = if self.has_key.is_some() { shared.view().await } else { shared.fresh_view().await };
-        let Ok(Ok(key)) = view.map(|view| model::cluster_secrets::query::wrapped_by(&*view)) else { return false };
+        if self.has_key.is_none() && shared.fresh_view().await.is_err() {
+            return false;
+        }
+        let Ok(key) = shared.active_key().await else { return false };
         let has_key = key.is_empty() || keyring.names().contains(&key);
         if self.has_key.replace(has_key) != Some(false) && !has_key {
             tracing::error!(key, "this member lacks the master key of the stored secrets, and owns no cluster until it has that key");

@@ -7,7 +7,7 @@ use std::{
 
 use api::held;
 use bytes::Bytes;
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, future::join_all, stream};
 use model::{
     MemberId, View, Visit,
     cluster::{Cluster, Status as Phase},
@@ -123,6 +123,8 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
             unready: own.and_then(|own| own.unready),
         }
     });
+    let members = Vec::from_iter(members);
+    let alarms = alarms.into_iter().chain(other_groups(handle, &members).await).collect();
     Ok(Report {
         cluster: status.cluster.to_string(),
         asked: status.member.0,
@@ -134,7 +136,7 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
         snapshot: status.snapshot,
         purged: status.purged,
         program: env!("CARGO_PKG_VERSION").to_owned(),
-        members: members.collect(),
+        members,
         bays: rows.first,
         bays_total: rows.total,
         upgrade,
@@ -142,9 +144,21 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
             .unready
             .filter(|reason| stale_ms.is_some() || *reason != Unready::Electing)
             .map(|reason| reason.as_str().to_owned()),
-        alarms: alarms.into_iter().collect(),
+        alarms,
         voter_sets: status.voter_sets.iter().map(|set| set.iter().map(|voter| voter.0).collect()).collect(),
     })
+}
+
+/// Returns an alarm for each unreachable member whose address serves another Raft group.
+async fn other_groups(handle: &Handle, members: &[MemberRow]) -> Vec<String> {
+    let (mut probes, deadline) = (Vec::new(), Instant::now() + STATUS_TIMEOUT);
+    for MemberRow { number, peer_address, .. } in members.iter().filter(|member| !member.reachable && !member.peer_address.is_empty()) {
+        probes.push(async move {
+            let group = handle.other_group_at(peer_address, deadline).await?;
+            Some(format!("another Raft group, {group}, runs at the address of member {number}; stop and empty the outdated members"))
+        });
+    }
+    join_all(probes).await.into_iter().flatten().collect()
 }
 
 fn upgrade(handle: &Handle, view: &dyn View) -> Result<UpgradeStatus, String> {

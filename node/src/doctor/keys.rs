@@ -50,7 +50,11 @@ async fn in_barbican(config: &Config, store: &BarbicanKeys, active_key: &str) ->
 fn in_file(config: &Config, active_key: &str) -> Finding {
     let Some(file) = encryption::file(config) else {
         let found = "there is no master key: clusters created through this member have no CA";
-        return Finding::fail(CHECK, found, "jeroboam pki key FILE creates one; set secrets.key_file to the same key on every member");
+        return Finding::fail(
+            CHECK,
+            found,
+            "set secrets.key_file to the other members' key, and restart; if none has one, jeroboam pki key FILE creates one",
+        );
     };
     let keyring = match encryption::read(&file).and_then(|keyring| encryption::require_key(Some(&keyring), active_key).map(|()| keyring)) {
         Ok(keyring) => keyring,

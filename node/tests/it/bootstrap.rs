@@ -202,3 +202,20 @@ fn a_moved_member_beside_a_dead_voter_names_the_way_to_a_quorum() {
     second.start(&[]);
     first.status_with("survives no further failure");
 }
+
+#[test]
+fn a_recovered_member_and_its_former_peer_name_each_others_group() {
+    for tls in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        let [first, mut second] = pair(directory.path(), tls);
+        second.kill();
+        let group = "00000000-0000-4000-8000-000000000007";
+        said(&second.ask(&["recover", "--yes", "--cluster", group]));
+        let pki = directory.path().join("pki");
+        second.tls = tls.then(|| said(&run(&["pki", "member", "2", "--dir", pki.to_str().unwrap(), "--cluster", group])).trim().into());
+        second.start(&[]);
+        second.status_with("runs at the address of member 1");
+        let alarm = format!("alarm: another Raft group, {group}, runs at the address of member 2");
+        wait_until("the old group alarms", || String::from_utf8_lossy(&first.ask(&["status"]).stdout).contains(&alarm));
+    }
+}

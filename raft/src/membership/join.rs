@@ -22,7 +22,7 @@ use crate::{
         token::{JoinToken, SECRET_BYTES},
     },
     transport::{
-        CallError, Destination, Purpose, method,
+        CallError, Destination, Occupant, Purpose, method,
         wire::{self, ChangeResponse, JoinRequest},
     },
 };
@@ -167,7 +167,7 @@ async fn ask(core: &MemberCore, token: &JoinToken, (member, address): &Contact, 
         Err(CallError::Timeout(_)) => return Err(Error::Timeout),
         Err(CallError::Failed(reason)) => {
             // Another member may have taken over the address.
-            if let Some(present) = core.peers.identify(address).await {
+            if let Some(Occupant::Member(present)) = core.peers.identify(address).await {
                 contacts.add(present, address);
             }
             return Err(Error::Unreachable { to: member, reason });

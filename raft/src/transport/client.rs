@@ -46,6 +46,14 @@ pub(crate) const ADDRESS: HeaderName = HeaderName::from_static("jeroboam-address
 
 /// The refusal of a request for another member. The id of the refusing member follows.
 pub(crate) const WRONG_RECIPIENT: &str = "this is member ";
+/// The same for a request from another Raft group, which the group's ID follows.
+pub(crate) const WRONG_GROUP: &str = "this member belongs to Raft group ";
+
+/// The process that listens at a peer address.
+pub(crate) enum Occupant {
+    Member(MemberId),
+    OtherGroup(Uuid),
+}
 
 /// The traffic class. Each class has its own connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -144,16 +152,20 @@ impl Peers {
         &self.founding
     }
 
-    /// Returns the member of this Raft group that listens at an address.
-    pub(crate) async fn identify(&self, address: &str) -> Option<MemberId> {
+    /// Finds out which member or Raft group listens at an address.
+    pub(crate) async fn identify(&self, address: &str) -> Option<Occupant> {
         // No member has this id, so the certificate or the refusal names the right one.
         let nobody = MemberId(0);
         if self.tls.is_some() {
-            return tls::presented_member(&connect::open(self.target(nobody, address.into())).await.err()?, self.cluster);
+            let (group, member) = tls::presented_member(&connect::open(self.target(nobody, address.into())).await.err()?)?;
+            return Some(if group == self.cluster { Occupant::Member(member) } else { Occupant::OtherGroup(group) });
         }
         let to = Destination { member: nobody, address, purpose: Purpose::General };
         let refusal = self.unary(to, method::JOIN, Bytes::new(), self.connect_within).await.err()?.to_string();
-        refusal.rsplit_once(WRONG_RECIPIENT)?.1.parse().ok().map(MemberId)
+        match refusal.rsplit_once(WRONG_GROUP) {
+            Some((_, group)) => group.parse().ok().map(Occupant::OtherGroup),
+            None => refusal.rsplit_once(WRONG_RECIPIENT)?.1.parse().ok().map(MemberId).map(Occupant::Member),
+        }
     }
 
     fn target(&self, member: MemberId, address: Arc<str>) -> Target {

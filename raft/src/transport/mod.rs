@@ -22,7 +22,7 @@ pub(crate) mod state;
 pub mod tls;
 pub(crate) mod wire;
 
-pub(crate) use client::{CallError, Destination, Peers, PeersParts, Purpose};
+pub(crate) use client::{CallError, Destination, Occupant, Peers, PeersParts, Purpose};
 pub(crate) use network::Network;
 pub(crate) use rpc_stream::RpcStream;
 pub(crate) use server::{PeerServer, accept};

@@ -37,7 +37,7 @@ use crate::{
     tasks::Tasks,
     transport::{
         calls,
-        client::{ADDRESS, CLUSTER, FOUNDING, FROM, TO, WRONG_RECIPIENT},
+        client::{ADDRESS, CLUSTER, FOUNDING, FROM, TO, WRONG_GROUP, WRONG_RECIPIENT},
         method, raft_server,
         raw::RawCodec,
         snapshot, tls,
@@ -132,7 +132,7 @@ impl ConnectionService {
             {
                 rebootstrap::detect(&core, from);
             }
-            return Err(Status::permission_denied(format!("this member belongs to Raft group {}", server.cluster)));
+            return Err(Status::permission_denied(format!("{WRONG_GROUP}{}", server.cluster)));
         }
         if text(&TO).and_then(|id| id.parse().ok()) != Some(server.member.0) {
             return Err(Status::failed_precondition(format!("{WRONG_RECIPIENT}{}", server.member)));

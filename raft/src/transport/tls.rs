@@ -134,11 +134,14 @@ pub(crate) fn is_for(certificate: &CertificateDer<'_>, cluster: Uuid, member: Me
     ParsedCertificate::try_from(certificate).is_ok_and(|parsed| verify_server_name(&parsed, &name).is_ok())
 }
 
-/// Returns the member whose certificate a server presented, if the handshake failed only because another member was expected.
-pub(crate) fn presented_member(error: &std::io::Error, cluster: Uuid) -> Option<MemberId> {
+/// Returns the group and the member whose certificate a server presented, if the handshake failed only because another member was expected.
+pub(crate) fn presented_member(error: &std::io::Error) -> Option<(Uuid, MemberId)> {
     let rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. }) = error.get_ref()?.downcast_ref()?
     else {
         return None;
     };
-    presented.iter().find_map(|name| name.split_once("member-")?.1.split_once(&format!(".{cluster}"))?.0.parse().ok()).map(MemberId)
+    presented.iter().find_map(|name| {
+        let (member, rest) = name.split_once("member-")?.1.split_once('.')?;
+        Some((rest.get(..uuid::fmt::Hyphenated::LENGTH)?.parse().ok()?, MemberId(member.parse().ok()?)))
+    })
 }

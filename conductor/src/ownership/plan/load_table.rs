@@ -114,12 +114,11 @@ impl<'a> LoadTable<'a> {
         candidate.drivers.contains(engine_id::split(driver).0) && (candidate.drivers.contains(driver) || !announced())
     }
 
-    /// Whether the owner lacks the cluster's Docker Engine, and a member that has it can take over.
+    /// Whether the owner lacks the cluster's driver or Docker Engine, and a member that has it can take over.
     pub(super) fn misplaced(&self, entry: &ClusterEntry) -> bool {
         let driver = entry.driver.as_str();
         let owner = entry.owner.and_then(|(owner, _)| self.member(owner));
-        engine_id::split(driver).1.is_some()
-            && owner.is_some_and(|owner| !owner.drivers.contains(driver))
+        owner.is_some_and(|owner| !owner.drivers.contains(driver))
             && self.members.values().any(|row| row.candidate.drivers.contains(driver) && self.can(row.candidate, driver))
     }
 
@@ -146,7 +145,8 @@ impl<'a> LoadTable<'a> {
             (self.share(row, entry.work), elsewhere, self.zone_share(&candidate.zone), candidate.member)
         };
         let near = fits().filter(|row| !entry.zone.is_empty() && row.candidate.zone == entry.zone).min_by_key(by_share);
-        let choice = |usual| if self.misplaced(entry) { Choice::Engine } else { usual };
+        let lacking = if engine_id::split(&entry.driver).1.is_some() { Choice::Engine } else { Choice::Driver };
+        let choice = |usual| if self.misplaced(entry) { lacking } else { usual };
         if let Some(near) = near.filter(|near| !self.exceeds(self.share(near, entry.work), BOUND)) {
             return Ok((near.candidate.member, choice(Choice::Zone)));
         }

@@ -149,6 +149,7 @@ impl Move {
             Choice::Own => format!("{why}; it returns to the same member"),
             Choice::Zone => format!("{why}; member {to} is in its zone"),
             Choice::Least => format!("{why}; member {to} has the lowest load for its weight"),
+            Choice::Driver => format!("member {to} can serve it, and {from} lacks its driver or the master key"),
             Choice::Engine => format!("member {to} has its Docker Engine, and {from} does not"),
         }
     }

@@ -78,7 +78,7 @@ fn a_member_whose_state_names_a_retired_key_starts_with_the_new_one() {
     give(&learner, &rotation.new);
     // Without the voter, it cannot catch up before it checks its key.
     rotation.tenant.members[0].kill();
-    learner.start(&[]);
+    learner.start(&["--set=cluster.promote=false"]);
     wait_until("it has started", || learner.ask(&["status", "--json"]).status.success());
     rotation.tenant.members[0].start(&[]);
     learner.status_with(": healthy");
@@ -104,4 +104,18 @@ fn a_member_that_cannot_decrypt_owns_nothing_until_it_has_the_key() {
     wait_until("member 3 owns clusters", || rotation.owned_by(3) > 0);
     assert!(!rotation.tenant.members[0].status().contains("member 3 lacks"));
     rotation.create_pods("after");
+}
+
+#[test]
+fn a_member_without_a_key_gives_its_clusters_back_to_one_with_it() {
+    let rotation = Rotation::new();
+    let mut keyless = rotation.join(2);
+    assert_eq!(keyless.stop(), Some(0));
+    keyless.set("secrets.key_file", "");
+    keyless.start(&["--set=cluster.promote=false"]);
+    keyless.status_with("another member's key, and restart it");
+    for (command, owner) in [("drain", 2), ("undrain", 1)] {
+        said(&rotation.voter().ask(&["member", command, "1"]));
+        wait_until("one member owns all", || rotation.owned_by(owner) == 6);
+    }
 }
