@@ -32,17 +32,18 @@ pub(super) enum Fault {
 
 impl Fault {
     pub(super) fn run(&self, common: &Common, output: Output) -> Result<(), Error> {
-        match self {
-            Self::Points => output.print(&faults::points(), &points()),
+        let (document, text) = match self {
+            Self::Points => (json!(faults::points()), points()),
             Self::Arm { orders } => {
-                common.call(&Request::Fault { orders: orders.clone() }).and_then(|Empty {}| output.print(&json!({"armed": orders}), ""))
+                common.call(&Request::Fault { orders: orders.clone() }).map(|Empty {}| (json!({"armed": orders}), String::new()))?
             }
-            Self::Clear => common.call(&Request::FaultClear).and_then(|Empty {}| output.print(&json!({}), "")),
+            Self::Clear => common.call(&Request::FaultClear).map(|Empty {}| (json!({}), String::new()))?,
             Self::Armed => {
                 let armed: Vec<String> = common.call(&Request::Faults)?;
-                output.print(&armed, &armed.iter().map(|name| format!("{name}\n")).collect::<String>())
+                (json!(armed), armed.iter().map(|name| format!("{name}\n")).collect())
             }
-        }
+        };
+        Ok(output.print(&document, &text)?)
     }
 }
 

@@ -216,7 +216,15 @@ pub(crate) fn planted(bugs: &[&str]) -> Result<()> {
     // With their times, so that Cargo compiles only the patched crates again.
     cmd!("cp -a --parents -t {copy}").args(super::sources(&[])?).run()?;
     cmd!("git apply -p0 tests/planted-bugs.patch").directory(&copy).run().context("the head of the patch says how to update it")?;
-    let build = ["test", "--manifest-path", &format!("{copy}/Cargo.toml"), "--test", "*-it", "--no-run", "--message-format=json"];
+    let build = [
+        "test",
+        "--manifest-path",
+        &format!("{copy}/Cargo.toml"),
+        "--test",
+        "*-it",
+        "--no-run",
+        "--message-format=json-render-diagnostics",
+    ];
     files::write(&messages, cargo::dev(&build)?.args(cargo::WITH_FAULTS).read_verbosely()?)?;
     cmd!("{planted} {messages} {bugs...}").run()
 }
