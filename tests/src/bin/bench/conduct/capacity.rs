@@ -87,7 +87,7 @@ pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
     let series = [("measured", measured), ("linear", points(&|base, other| 100.0 * other.members() / base.members()))];
     Plot { title: "Clusters polled on time, in percent of the first group's", x_label: "members", series }.save(arguments, "capacity")?;
     let goal = |[base, other]: &[Passed; 2]| {
-        Goal::at_least(format!("capacity of {} members", other.members()), other.of_linear(base), 0.85, "× linear")
+        Goal::at_least(format!("capacity of {} members", other.members()), other.of_linear(base), 0.9, "× linear")
     };
     Ok(pairs.iter().map(goal).collect())
 }
