@@ -475,7 +475,7 @@ fn doctor_reports_problems_and_then_passes() {
     let shown = String::from_utf8_lossy(&sick.stdout).into_owned();
     assert_eq!(sick.status.code(), Some(1), "{shown}");
     assert!(complaint(&sick).ends_with("of the checks failed"), "{}", complaint(&sick));
-    for words in ["FAIL", "no authentication is configured", "there is no master key", "-> jeroboam pki key FILE"] {
+    for words in ["FAIL", "no authentication is configured", "there is no master key", "jeroboam pki key FILE creates one"] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
     let (key, tokens) = (directory.path().join("key"), directory.path().join("tokens.toml"));

@@ -32,6 +32,7 @@ const DOCKER: &[(&str, &str, &str)] = &[
     ("volume.show", "GET", "/volumes/*"),
     ("volume.remove", "DELETE", "/volumes/*"),
     ("image.show", "GET", "/images/**/json"),
+    ("image.pull", "POST", "/images/create"),
 ];
 
 const SWARM: &[(&str, &str, &str)] = &[

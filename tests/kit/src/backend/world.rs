@@ -152,6 +152,7 @@ impl World {
             "volume.show" => self.volumes.get(key).map_or_else(|| nothing(404, "no such volume"), |labels| looked(volume(key, labels))),
             "volume.remove" => self.remove_volume(key),
             "image.show" => looked(json!({"Id": "sha256:0", "RepoTags": [key]})),
+            "image.pull" => looked(json!({"status": "Image is up to date"})),
             other => match other.strip_prefix("container.") {
                 Some(action) => self.act(key, action),
                 None => nothing(501, "the scripted backend does not implement this part of the API"),
