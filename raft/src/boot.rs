@@ -324,11 +324,11 @@ fn config(settings: &Settings, cluster: Uuid) -> Result<Config, Error> {
         // `store::compaction` triggers snapshots and purges.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A restarted leader must be elected again: its unapplied entries may have been superseded.
+        // A restarted leader would campaign at once, before `repair` and `survey` have checked its data.
         enable_leader_restore: Some(false),
         // A follower that has lost entries is sent them again; `repair` keeps it from voting meanwhile.
         allow_log_reversion: Some(true),
-        backoff: String::from("20ms 40ms ...300ms"),
+        backoff: Some(String::from("20ms 40ms ...300ms")),
         ..Config::default()
     }
     .validate()

@@ -216,15 +216,16 @@ pub(crate) async fn pre_vote(core: &MemberCore, request: &VoteRequest<Types>) ->
 }
 
 /// Responds to a request for a vote.
-pub(crate) async fn vote(core: &MemberCore, mut request: VoteRequest<Types>) -> Result<VoteResponse<Types>, Error> {
+pub(crate) async fn vote(core: &MemberCore, is_transfer: bool, mut request: VoteRequest<Types>) -> Result<VoteResponse<Types>, Error> {
     let shared = &core.shared;
     shared.store.repair.checked().await;
-    let has_leader = !request.leadership_transfer && RaftView::of(core).await?.has_live_leader(core);
+    let view = RaftView::of(core).await?;
+    let has_leader = !is_transfer && view.has_live_leader(core);
     if has_leader || !allows_vote(core, request.last_log_id) {
         let own = Position::read(shared)?;
         return Ok(VoteResponse::new(own.vote, own.last, false));
     }
-    // This flag makes openraft skip its own, much longer lease.
-    request.leadership_transfer = true;
+    // This makes openraft skip its own, much longer lease.
+    request.leadership_transfer_from = Some(view.vote);
     core.raft.vote(request).await.map_err(|fatal| Error::Fatal(fatal.to_string()))
 }

@@ -20,7 +20,8 @@ use crate::{
         Destination, Purpose, method,
         wire::{self, ChangeKind, ChangeRequest, ChangeResponse, ChangeResult},
     },
-    types::{StoredMembership, Types},
+    store::position::raise_vote,
+    types::{LeaderId, StoredMembership, Types},
 };
 
 /// Delay between attempts of a membership change.
@@ -430,11 +431,23 @@ async fn hand_over(core: &Arc<MemberCore>, view: &MembershipView, to: Option<Mem
     };
     let mut leadership = core.shared.liveness.leadership.subscribe();
     let own = view.own;
+    let (term, limit) = (leadership.borrow().term, core.shared.liveness.timing.lease() * 3);
+    core.shared.tasks.spawn(resign_after(core.clone(), term, limit));
     core.raft.trigger().transfer_leader(target.0).await.map_err(|fatal| ChangeError::Later(fatal.to_string()))?;
     let taken_over = leadership.wait_for(|current| current.leader.is_some_and(|leader| leader != own));
-    match tokio::time::timeout(core.shared.liveness.timing.lease() * 3, taken_over).await {
+    match tokio::time::timeout(limit, taken_over).await {
         Ok(Ok(_)) => Ok(()),
         _ => Err(ChangeError::Later(format!("member {target} has not taken over leadership in time"))),
+    }
+}
+
+/// Ends a term whose transfer has failed. Its leader refuses writes, while its read-index rounds keep the followers from electing another.
+async fn resign_after(core: Arc<MemberCore>, term: u64, limit: Duration) {
+    let mut leadership = core.shared.liveness.leadership.subscribe();
+    if tokio::time::timeout(limit, leadership.wait_for(|current| current.term != term)).await.is_err() {
+        tracing::warn!(term, "the leadership transfer has failed; stepping down");
+        // If Raft has stopped, the task that watches it stops the member.
+        raise_vote(&core, LeaderId { term: term + 1, node_id: core.shared.identity.member.0 }).await.unwrap_or(());
     }
 }
 

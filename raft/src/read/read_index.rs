@@ -4,9 +4,8 @@
 //! no other leader can have been elected, or have acknowledged a write, before the requests were sent. A leader that has not committed an
 //! entry of its own term does not know the commit index, and its rounds fail.
 //!
-//! openraft's own rounds are not used. It keeps a single acknowledgement time, and in an append stream the response to an earlier request
-//! advances that time to a later empty request, because both have the same log id. A leader whose responses were delayed (by a pause or by
-//! the network) then counts an old acknowledgement as new, and serves a stale read. `raft/tests/it/reads.rs` reproduces this.
+//! openraft's own rounds are not used, because they lack the two savings below. `raft/tests/it/reads.rs` checks that a delayed response
+//! never counts for a later round.
 //!
 //! A follower that requests a round sends its [`FollowerVote`], read after its own reads arrived. That counts as an acknowledgement, so
 //! with three voters no further request is needed.

@@ -14,6 +14,9 @@ use crate::{
     types::{LeaderId, LogId, Vote},
 };
 
+/// Each further attempt to raise the vote means that another leader was elected during the previous one.
+const RAISE_ATTEMPTS: usize = 8;
+
 /// A member's vote and last entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Position {
@@ -51,7 +54,14 @@ pub(crate) fn committed(shared: &Shared) -> Result<Option<LogId>, Error> {
 pub(crate) async fn raise_vote(core: &MemberCore, leader_id: LeaderId) -> Result<(), Error> {
     // The response goes to no candidate, so the checks of the log and the lease do not apply.
     let any_log = LogId::new(LeaderId { term: u64::MAX, node_id: 0 }, 0);
-    let mut request = VoteRequest::new(Vote { leader_id, committed: false }, Some(any_log));
-    request.leadership_transfer = true;
-    core.raft.vote(request).await.map(drop).map_err(|fatal| Error::Fatal(fatal.to_string()))
+    let (vote, mut current) = (Vote { leader_id, committed: false }, stored_vote(&core.shared)?);
+    for _ in 0..RAISE_ATTEMPTS {
+        // openraft skips its lease only for a request that names the current vote, which may have just changed.
+        let request = VoteRequest { vote, last_log_id: Some(any_log), leadership_transfer_from: Some(current) };
+        current = core.raft.vote(request).await.map_err(|fatal| Error::Fatal(fatal.to_string()))?.vote;
+        if current.leader_id >= leader_id {
+            return Ok(());
+        }
+    }
+    Err(Error::Fatal(format!("the vote cannot be raised from {current} to {vote}")))
 }

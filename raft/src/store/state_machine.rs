@@ -21,11 +21,10 @@ use storage::{Listing, Mark, Received, Snapshots, Transaction};
 
 use crate::{
     Committed, Error, Written,
-    addresses::Node,
     codec::{self, AppliedRecord, decode_applied, decode_membership},
     shared::Shared,
     store::history::LeaderHistory,
-    types::{Command, Entry, LeaderId, LogId, Payload, SnapshotMeta, StoredMembership, Types},
+    types::{Command, Entry, LeaderId, LogId, Membership, Payload, SnapshotMeta, StoredMembership, Types},
     write::incarnation,
 };
 
@@ -38,7 +37,7 @@ const NOTIFICATION_CHANGES: usize = 256;
 /// Bytes of a snapshot read at once.
 const CHUNK_BYTES: usize = 256 << 10;
 
-pub(crate) type Snapshot = openraft::Snapshot<LeaderId, u64, Node, SnapshotData>;
+pub(crate) type Snapshot = openraft::Snapshot<LeaderId, Membership, SnapshotData>;
 
 /// The state machine of a member.
 pub(crate) struct StateMachine {
@@ -253,8 +252,8 @@ impl StateMachine {
     }
 }
 
-/// Stops the member if `work` panics. openraft would continue without the panicked task, and the member would follow, vote and respond
-/// without ever applying again.
+/// Stops the member if `work` panics. openraft would notice only when it has more to apply, and until then the member would vote and
+/// respond.
 async fn catch_panic<T>(shared: &Shared, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     AssertUnwindSafe(work).catch_unwind().await.unwrap_or_else(|_| {
         shared.fail("the state machine panicked");

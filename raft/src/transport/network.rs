@@ -8,6 +8,7 @@ use std::{future::Future, io, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::{
     Stream, StreamExt,
+    future::OptionFuture,
     stream::{self, BoxStream},
 };
 use model::MemberId;
@@ -17,12 +18,11 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout},
     network::RPCOption,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
+        AppendEntriesRequest, SnapshotResponse, AppendResult, TransferLeaderError, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 use tokio::time::Instant;
-use tonic::{Status, Streaming};
 
 use crate::{
     addresses::Node,
@@ -117,7 +117,7 @@ impl Connection {
     }
 
     /// Sends a heartbeat. openraft bounds the wait.
-    async fn heartbeat(&mut self, request: AppendEntriesRequest<Types>) -> Result<StreamAppendResult<Types>> {
+    async fn heartbeat(&mut self, request: AppendEntriesRequest<Types>) -> Result<AppendResult<Types>> {
         let mut request = with_health(&self.shared, request);
         request.round_trip_us = self.round_trip.take().and_then(|took| u64::try_from(took.as_micros()).ok());
         request.clock = Some(self.shared.write.clock.reading()).filter(|clock| clock.running);
@@ -138,22 +138,12 @@ impl Connection {
         Ok(result)
     }
 
-    fn append_result(&self, response: wire::AppendResponse) -> Result<StreamAppendResult<Types>> {
+    fn append_result(&self, response: wire::AppendResponse) -> Result<AppendResult<Types>> {
         if response.low_space {
             self.shared.store.space.follower_is_low(self.to.0);
         }
         response.into_stream_result().map_err(|error| decode_error(&error))
     }
-}
-
-/// Turns an end without any response into an error. A follower that refuses the first append ends its stream that way.
-///
-/// If that append held only a commit index, openraft would otherwise resume its last probe, however old. Once that probe's entries are
-/// purged, reading them stops the leader.
-fn at_least_one(responses: Streaming<Bytes>) -> impl Stream<Item = Result<Bytes, Status>> {
-    stream::once(responses.into_future()).flat_map(|(first, rest)| {
-        stream::iter([first.unwrap_or_else(|| Err(Status::aborted("the append stream ended without a response")))]).chain(rest)
-    })
 }
 
 /// Adds the leader's health to an append.
@@ -175,35 +165,29 @@ fn read<M: prost::Message + Default>(what: &'static str, bytes: Bytes) -> Result
 impl RaftNetworkV2<Types> for Connection {
     type SnapshotData = SnapshotData;
 
-    async fn append_entries(&mut self, rpc: AppendEntriesRequest<Types>, option: RPCOption) -> Result<AppendEntriesResponse<Types>> {
-        let body = wire::encode(&wire::AppendRequest::from(rpc));
-        let response = self.ask(RPCTypes::AppendEntries, method::APPEND, body, option.hard_ttl()).await?;
-        read::<wire::AppendResponse>("append response", response)?.try_into().map_err(|error| decode_error(&error))
+    /// Only the default of `stream_append` would call this.
+    async fn append_entries(&mut self, rpc: AppendEntriesRequest<Types>, _option: RPCOption) -> Result<AppendResult<Types>> {
+        self.heartbeat(rpc).await
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Result<RaftStream<'s, Result<StreamAppendResult<Types>>>>>
+    ) -> BoxFuture<'s, Result<RaftStream<'s, Result<AppendResult<Types>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {
         Box::pin(async move {
-            // openraft applies its backoff when the first request is taken. Connecting earlier would retry a member that refuses
-            // connections in a tight loop.
-            let Some(first) = input.next().await else {
-                return Ok(stream::empty().boxed() as BoxStream<'s, _>);
-            };
             if let Some(address) = self.peers.address(self.to) {
                 self.address = address;
             }
             if self.purpose == Purpose::Heartbeat {
-                return Ok(stream::iter([self.heartbeat(first).await]).boxed() as BoxStream<'s, _>);
+                let response = OptionFuture::from(input.next().await.map(|request| self.heartbeat(request))).await;
+                return Ok(stream::iter(response).boxed() as BoxStream<'s, _>);
             }
             let shared = self.shared.clone();
-            let appends = stream::iter([first]).chain(input);
-            let requests = appends.map(move |request| wire::encode(&with_health(&shared, request)));
+            let requests = input.map(move |request| wire::encode(&with_health(&shared, request)));
             // The stream lives as long as it is used; keep-alive pings of the connection end it when the other member falls silent.
             let responses = self
                 .peers
@@ -211,7 +195,7 @@ impl RaftNetworkV2<Types> for Connection {
                 .await
                 .map_err(|error| self.failed(RPCTypes::AppendEntries, error))?;
             let to = self.to;
-            let responses = at_least_one(responses).map(move |response| match response {
+            let responses = responses.map(move |response| match response {
                 Ok(bytes) => self.append_result(read("append response", bytes)?),
                 Err(status) => Err(NetworkError::from_string(format!("member {to}: {}: {}", status.code(), status.message())).into()),
             });

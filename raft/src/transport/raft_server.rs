@@ -75,7 +75,7 @@ pub(crate) fn append_stream(
     })
 }
 
-/// Serves a single append.
+/// Serves a single append, which only earlier releases send.
 pub(crate) async fn append(core: &MemberCore, body: Bytes) -> Result<Bytes, Status> {
     let request = decode_append(core, body)?;
     let response = core.raft.append_entries(request).await.map_err(fatal)?;
@@ -85,7 +85,7 @@ pub(crate) async fn append(core: &MemberCore, body: Bytes) -> Result<Bytes, Stat
 /// Serves a vote request.
 pub(crate) async fn vote(core: &MemberCore, body: Bytes) -> Result<Bytes, Status> {
     let request = wire::read::<wire::VoteRequest>("vote request", body)?;
-    let response = election::vote(core, request.into()).await.map_err(fatal)?;
+    let response = election::vote(core, request.leadership_transfer, request.into()).await.map_err(fatal)?;
     Ok(wire::encode(&wire::VoteResponse::from(response)))
 }
 

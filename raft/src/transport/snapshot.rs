@@ -134,7 +134,7 @@ pub(crate) async fn receive(core: &Arc<MemberCore>, mut messages: Streaming<Byte
 async fn is_redundant(core: &MemberCore, vote: Vote, last: Option<LogId>) -> bool {
     let probe = AppendEntriesRequest { vote, prev_log_id: last, entries: Vec::new(), leader_commit: None };
     index_of(last.as_ref()) <= core.shared.read.progress.applied()
-        && core.raft.append_entries(probe).await.is_ok_and(|response| response.is_success())
+        && core.raft.append_entries(probe).await.is_ok_and(|response| response.is_ok())
 }
 
 /// Returns this member's vote if it is higher, so that a deposed leader's snapshot is rejected before the transfer.

@@ -72,7 +72,7 @@ pub(crate) struct VoteRequest {
     #[prost(message, optional, tag = "2")]
     last_log_id: Option<LogIdRecord>,
     #[prost(bool, tag = "3")]
-    leadership_transfer: bool,
+    pub(crate) leadership_transfer: bool,
     /// The sender does not campaign; it wants [`ProbeDetails`].
     #[prost(bool, tag = "4")]
     pub(crate) probe: bool,
@@ -89,7 +89,7 @@ impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
         Self {
             vote: request.vote.into(),
             last_log_id: request.last_log_id.map(Into::into),
-            leadership_transfer: request.leadership_transfer,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
             ..Self::default()
         }
     }
@@ -97,9 +97,7 @@ impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
 
 impl From<VoteRequest> for openraft::raft::VoteRequest<Types> {
     fn from(request: VoteRequest) -> Self {
-        let mut vote = Self::new(request.vote.into(), request.last_log_id.map(Into::into));
-        vote.leadership_transfer = request.leadership_transfer;
-        vote
+        Self::new(request.vote.into(), request.last_log_id.map(Into::into))
     }
 }
 
@@ -255,34 +253,6 @@ pub(crate) enum Appended {
     HigherVote = 3,
 }
 
-type RaftAppendResponse = openraft::raft::AppendEntriesResponse<Types>;
-
-impl From<RaftAppendResponse> for AppendResponse {
-    fn from(response: RaftAppendResponse) -> Self {
-        let (result, log_id, vote) = match response {
-            RaftAppendResponse::Success => (Appended::Success, None, None),
-            RaftAppendResponse::PartialSuccess(matched) => (Appended::Partial, matched.map(Into::into), None),
-            RaftAppendResponse::Conflict => (Appended::Conflict, None, None),
-            RaftAppendResponse::HigherVote(vote) => (Appended::HigherVote, None, Some(vote.into())),
-        };
-        Self { result: result.into(), log_id, vote, low_space: false }
-    }
-}
-
-impl TryFrom<AppendResponse> for RaftAppendResponse {
-    type Error = DecodeError;
-
-    fn try_from(response: AppendResponse) -> Result<Self, DecodeError> {
-        match (response.result(), response.vote) {
-            (Appended::Success, _) => Ok(Self::Success),
-            (Appended::Partial, _) => Ok(Self::PartialSuccess(response.log_id.map(Into::into))),
-            (Appended::Conflict, _) => Ok(Self::Conflict),
-            (Appended::HigherVote, Some(vote)) => Ok(Self::HigherVote(vote.into())),
-            (Appended::HigherVote, None) => Err(DecodeError::new("append response", "no vote")),
-        }
-    }
-}
-
 impl AppendResponse {
     /// Returns whether the responder accepts the sender as its leader.
     pub(crate) fn follows(&self) -> bool {
@@ -290,26 +260,26 @@ impl AppendResponse {
     }
 }
 
-type StreamResult = openraft::raft::StreamAppendResult<Types>;
-type StreamError = openraft::raft::StreamAppendError<Types>;
+type AppendResult = openraft::raft::AppendResult<Types>;
+type AppendError = openraft::raft::AppendError<Types>;
 
-impl From<StreamResult> for AppendResponse {
-    fn from(result: StreamResult) -> Self {
+impl From<AppendResult> for AppendResponse {
+    fn from(result: AppendResult) -> Self {
         match result {
             Ok(matched) => Self { result: Appended::Success.into(), log_id: matched.map(Into::into), ..Self::default() },
-            Err(StreamError::Conflict(at)) => Self { result: Appended::Conflict.into(), log_id: Some(at.into()), ..Self::default() },
-            Err(StreamError::HigherVote(vote)) => Self { result: Appended::HigherVote.into(), vote: Some(vote.into()), ..Self::default() },
+            Err(AppendError::Conflict { log_id: at, hint: _ }) => Self { result: Appended::Conflict.into(), log_id: Some(at.into()), ..Self::default() },
+            Err(AppendError::HigherVote(vote)) => Self { result: Appended::HigherVote.into(), vote: Some(vote.into()), ..Self::default() },
         }
     }
 }
 
 impl AppendResponse {
     /// Converts to an item of openraft's append stream.
-    pub(crate) fn into_stream_result(self) -> Result<StreamResult, DecodeError> {
+    pub(crate) fn into_stream_result(self) -> Result<AppendResult, DecodeError> {
         match (self.result(), self.log_id, self.vote) {
             (Appended::Success | Appended::Partial, matched, _) => Ok(Ok(matched.map(Into::into))),
-            (Appended::Conflict, Some(at), _) => Ok(Err(StreamError::Conflict(at.into()))),
-            (Appended::HigherVote, _, Some(vote)) => Ok(Err(StreamError::HigherVote(vote.into()))),
+            (Appended::Conflict, Some(at), _) => Ok(Err(AppendError::Conflict { log_id: at.into(), hint: None })),
+            (Appended::HigherVote, _, Some(vote)) => Ok(Err(AppendError::HigherVote(vote.into()))),
             (Appended::Conflict, None, _) => Err(DecodeError::new("append response", "no log id")),
             (Appended::HigherVote, _, None) => Err(DecodeError::new("append response", "no vote")),
         }
