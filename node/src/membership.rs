@@ -155,7 +155,11 @@ async fn require_recorded_peers(config: &Config, member: &Member) -> Result<(), 
         return Ok(());
     }
     let reading = handle.read(Consistency::Linearizable, Instant::now() + REPLAY_TIMEOUT).await;
-    let reading = reading.map_err(|error| Error::Membership(format!("failed to compare the state with the membership record: {error}")))?;
+    let reading = reading.map_err(|error| match error {
+        // Raft has found the damage itself.
+        raft::Error::Fatal(reason) => Error::Fatal(reason),
+        other => Error::Membership(format!("failed to compare the state with the membership record: {other}")),
+    })?;
     plan::require_recorded_peers(config, handle.cluster(), FIRST, &*reading.view)
 }
 

@@ -212,7 +212,7 @@ impl Restore {
             other => refused(file)(other),
         })?;
         // From now on this host holds real data, even if the member is never started.
-        Records::write_offline(&layers, id, restored.member, &peer)?;
+        Records::write_offline(&layers, id, restored.member, &peer, restored.backup.header.group.parse().ok())?;
         Ok(RestoreReport {
             backup: Description::new(file, restored.backup),
             data_dir: directory.display().to_string(),

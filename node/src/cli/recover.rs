@@ -90,11 +90,12 @@ impl Recover {
         };
         let addresses = Addresses { peer: peer.clone(), ..recorded.unwrap_or_default() };
         let cluster = self.cluster.unwrap_or_else(|| OsRandom.uuid());
+        let replaced = store.identity().cluster;
         let had_peers = membership::has_had_peers(&*store.state.view().map_err(directory_error)?);
         let done = raft::recover(store, addresses, cluster).await.map_err(|error| Error::Directory(error.to_string()))?;
         let raft::Recovered { cluster, member, committed, last } = done;
         if had_peers {
-            Records::write_offline(&config, cluster, member, &peer)?;
+            Records::write_offline(&config, cluster, member, &peer, Some(replaced))?;
         }
         let recovered = json!({
             "recovered": true, "raft_group": cluster, "member": member.0, "last_index": last, "committed_index": committed, "peer": peer,

@@ -7,7 +7,7 @@ use std::{
 
 use api::held;
 use bytes::Bytes;
-use futures::{StreamExt as _, future::join_all, stream};
+use futures::{StreamExt as _, stream};
 use model::{
     MemberId, View, Visit,
     cluster::{Cluster, Status as Phase},
@@ -158,7 +158,7 @@ async fn other_groups(handle: &Handle, members: &[MemberRow]) -> Vec<String> {
             Some(format!("another Raft group, {group}, runs at the address of member {number}; stop and empty the outdated members"))
         });
     }
-    join_all(probes).await.into_iter().flatten().collect()
+    stream::iter(probes).buffered(MAX_CONCURRENT).collect::<Vec<_>>().await.into_iter().flatten().collect()
 }
 
 fn upgrade(handle: &Handle, view: &dyn View) -> Result<UpgradeStatus, String> {

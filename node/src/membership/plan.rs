@@ -122,8 +122,18 @@ pub(crate) fn require_recorded_peers(config: &Config, group: Uuid, member: Membe
 /// Fails if the store is such a copy.
 pub(crate) fn require_recorded_membership(config: &Config, store: &Store) -> Result<(), Error> {
     let (group, member) = (store.identity().cluster, MemberId(store.identity().member));
-    let is_outdated = raft::leads_alone_before(store, Records::of(config).membership_index(group, member));
-    if is_outdated.map_err(|error| Error::Directory(error.to_string()))? { Err(outdated(config, group, member)) } else { Ok(()) }
+    let leads_alone_before = |index| raft::leads_alone_before(store, index).map_err(|error| Error::Directory(error.to_string()));
+    let records = Records::of(config);
+    let successors = records.successors(group);
+    if !successors.is_empty() && leads_alone_before(u64::MAX)? {
+        return Err(Error::Directory(format!(
+            "{} belongs to Raft group {group}, which was replaced by a restore or a recovery. Empty it, and join the new group. To return to \
+             this one, stop all members of the new group for good, and delete {}",
+            config.member.data_dir.display(),
+            successors.join(" and ")
+        )));
+    }
+    if leads_alone_before(records.membership_index(group, member))? { Err(outdated(config, group, member)) } else { Ok(()) }
 }
 
 fn outdated(config: &Config, group: Uuid, member: MemberId) -> Error {

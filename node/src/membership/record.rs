@@ -50,6 +50,9 @@ struct Record {
     /// The log index of the newest membership that the member has applied; 0 from earlier releases.
     #[serde(default)]
     membership_index: u64,
+    /// The Raft group from whose data this one was restored or recovered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    replaces: Option<Uuid>,
 }
 
 /// A directory for records.
@@ -70,6 +73,8 @@ pub(crate) struct Records {
     /// The member's own peer address.
     pub(super) address: String,
     certificate_group: Option<Uuid>,
+    /// Known only to the command that creates the group; later writes keep the recorded one.
+    replaces: Option<Uuid>,
 }
 
 impl Records {
@@ -81,9 +86,15 @@ impl Records {
     }
 
     /// Records the member that an offline command has just created, and prints a warning if that fails. Its state must have had peers.
-    pub(crate) fn write_offline(layers: &Layers, group: Uuid, member: MemberId, address: &str) -> Result<(), Error> {
+    pub(crate) fn write_offline(
+        layers: &Layers,
+        group: Uuid,
+        member: MemberId,
+        address: &str,
+        replaces: Option<Uuid>,
+    ) -> Result<(), Error> {
         let (record_dir, tls_dir) = (layers.path("cluster.record_dir")?, layers.path("peer.tls_dir")?);
-        let records = Self::new(&layers.data_dir()?, record_dir.as_deref(), tls_dir.as_deref(), address);
+        let records = Self { replaces, ..Self::new(&layers.data_dir()?, record_dir.as_deref(), tls_dir.as_deref(), address) };
         if let Err(reason) = records.write(group, member, &BTreeMap::new(), 0) {
             eprintln!("jeroboam: warning: {reason}");
         }
@@ -103,6 +114,7 @@ impl Records {
             configured: record_dir.map(resolve),
             data_dir: real.display().to_string(),
             address: address.to_owned(),
+            replaces: None,
             certificate_group: tls_dir.and_then(|directory| certificates::cluster_id(directory).ok()?),
         }
     }
@@ -125,7 +137,11 @@ impl Records {
         membership_index: u64,
     ) -> Result<(), String> {
         let Self { certificate_group, data_dir, address, .. } = self.clone();
-        let record = Record { raft_group, member: member.0, certificate_group, data_dir, address, peers: peers.clone(), membership_index };
+        let recorded = Vec::from_iter(self.places.iter().filter_map(|place| read(&place.file(raft_group, member))));
+        let membership_index = recorded.iter().map(|record| record.membership_index).fold(membership_index, u64::max);
+        let replaces = self.replaces.or_else(|| recorded.iter().find_map(|record| record.replaces));
+        let record =
+            Record { raft_group, member: member.0, certificate_group, data_dir, address, peers: peers.clone(), membership_index, replaces };
         let text = serde_json::to_string_pretty(&record).map_err(|error| error.to_string())? + "\n";
         let write = |place: &Place| {
             if self.configured.as_ref() == Some(&place.directory) {
@@ -155,6 +171,13 @@ impl Records {
     /// Returns the log index of the newest membership in the records of this member.
     pub(super) fn membership_index(&self, group: Uuid, member: MemberId) -> u64 {
         self.places.iter().filter_map(|place| read(&place.file(group, member))).map(|record| record.membership_index).max().unwrap_or(0)
+    }
+
+    /// Returns the records of a Raft group with other members that has replaced `group` in this data directory.
+    pub(super) fn successors(&self, group: Uuid) -> Vec<String> {
+        let files = self.places.iter().flat_map(|place| self.list(place).unwrap_or_default());
+        let succeeds = |record: Record| record.replaces == Some(group) && record.data_dir == self.data_dir && !record.peers.is_empty();
+        files.filter(|file| read(file).is_some_and(succeeds)).map(|file| file.display().to_string()).collect()
     }
 
     /// Checks that no record forbids a new Raft group. With TLS, `certificate_group` is the group that would be created.
@@ -264,6 +287,14 @@ mod tests {
 
     fn records(root: &Path, data_dir: &str, address: &str) -> Records {
         Records::new(&root.join(data_dir), Some(&root.join("records")), None, address)
+    }
+
+    #[test]
+    fn a_record_of_an_earlier_release_is_read() {
+        let text =
+            serde_json::json!({"raft_group": GROUP, "member": 1, "certificate_group": null, "data_dir": "d", "address": "a", "peers": {}});
+        let record: Record = serde_json::from_value(text).unwrap();
+        assert_eq!((record.membership_index, record.replaces), (0, None));
     }
 
     #[test]

@@ -86,8 +86,7 @@ impl Writer {
             let mut written = self.written.clone().lock_owned().await;
             spawn_blocking(move || {
                 let Self { records, group, member, .. } = &*writer;
-                let index = membership_index.max(records.membership_index(*group, *member));
-                let result = records.write(*group, *member, &peers.unwrap_or_else(|| records.peers(*group, *member)), index);
+                let result = records.write(*group, *member, &peers.unwrap_or_else(|| records.peers(*group, *member)), membership_index);
                 if let (Err(reason), None | Some(true)) = (&result, *written) {
                     tracing::warn!("{reason}");
                 }

@@ -141,6 +141,28 @@ fn a_restored_member_that_is_emptied_refuses_to_bootstrap() {
 }
 
 #[test]
+fn a_directory_from_before_a_restore_does_not_serve_beside_the_restored_group() {
+    let directory = tempfile::tempdir().unwrap();
+    let [mut first, mut second] = ["1", "2"].map(|name| Member::new(&directory.path().join(name)));
+    let file = directory.path().join("saved.backup").display().to_string();
+    bootstraps(&mut first);
+    said(&first.ask(&["backup", "save", &file]));
+    assert_eq!(first.stop(), Some(0));
+    let put_back = copy_data(&first);
+    wipe(&first);
+    said(&first.ask(&["backup", "restore", &file, "--peer", &first.peer]));
+    bootstraps(&mut first);
+    second.start(&["--token", &token(&first)]);
+    first.status_with("2 of 2 voters up");
+    assert_eq!([second.stop(), first.stop()], [Some(0); 2]);
+    put_back();
+    let refused = refusal(&first);
+    assert!(refused.contains("replaced by a restore"), "{refused}");
+    named_records(&refused).iter().for_each(|record| fs::remove_file(record).unwrap());
+    bootstraps(&mut first);
+}
+
+#[test]
 fn no_copy_in_which_a_member_was_the_only_voter_leads_a_second_group() {
     let directory = tempfile::tempdir().unwrap();
     let [mut first, mut second] = ["1", "2"].map(|name| Member::new(&directory.path().join(name)));
