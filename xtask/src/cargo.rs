@@ -147,10 +147,7 @@ pub(crate) fn previous(commit: &str) -> Result<String> {
     if files::exists(&binary) {
         return Ok(binary);
     }
-    ensure!(cmd!("git cat-file -e {commit}").succeeds(), "commit {commit} is not in this clone; run: git fetch --unshallow");
-    files::clear(&source)?;
-    cmd!("git archive -o {source}/all.tar {commit}").quietly()?;
-    cmd!("tar -xmf all.tar").directory(&source).quietly()?;
+    extract(commit, &source)?;
     // The profile and the flags are today's, so that the compiled dependencies can be shared.
     files::copy(".cargo/config.toml", &format!("{source}/.cargo/"))?;
     let manifest = format!("{source}/Cargo.toml");
@@ -161,6 +158,26 @@ pub(crate) fn previous(commit: &str) -> Result<String> {
     files::rename(&format!("{binary}.new"), &binary)?;
     files::remove(&format!("{directory}/target"))?;
     Ok(binary)
+}
+
+/// Like [`previous`], but in the commit's own release profile, and with the RocksDB and the flags of [`release`].
+pub(crate) fn previous_release(commit: &str) -> Result<String> {
+    let (work, binary) = (cache(&format!("releases/{commit}/optimized")), cache(&format!("releases/{commit}/jeroboam-release")));
+    if !files::exists(&binary) {
+        extract(commit, &format!("{work}/source"))?;
+        let cargo = release(&["build", "--release", "--locked", "--package", "jeroboam", "--bin", "jeroboam", "--target-dir", &work])?;
+        cargo.env("JEROBOAM_COMMIT", commit).directory(&format!("{work}/source")).limit(6 * 3600).run()?;
+        files::rename(&format!("{work}/release/jeroboam"), &binary)?;
+        files::remove(&work)?;
+    }
+    Ok(binary)
+}
+
+fn extract(commit: &str, source: &str) -> Result<()> {
+    ensure!(cmd!("git cat-file -e {commit}").succeeds(), "commit {commit} is not in this clone; run: git fetch --unshallow");
+    files::clear(source)?;
+    cmd!("git archive -o {source}/all.tar {commit}").quietly()?;
+    cmd!("tar -xmf all.tar").directory(source).quietly()
 }
 
 /// The sections of a TOML file whose headers are wanted.

@@ -1,5 +1,7 @@
 //! Builds the requests of a load, and tells which responses are successes.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
 use bytes::{BufMut as _, Bytes};
 use http::{HeaderMap, Method, Request, Response, header};
 use http_body_util::{Collected, Full};
@@ -33,7 +35,7 @@ pub struct Rest {
     pub headers: Vec<(&'static str, String)>,
     /// The JSON of a POST. Without it, the request is a GET.
     pub body: Option<String>,
-    /// Whether the request's name is also its `Idempotency-Key`.
+    /// Whether each request has an `Idempotency-Key` of its own.
     pub keyed: bool,
 }
 
@@ -72,7 +74,7 @@ impl Call {
                     request = request.header(*name, value);
                 }
                 if *keyed {
-                    request = request.header("idempotency-key", name());
+                    request = request.header("idempotency-key", scattered(&name()));
                 }
                 let Some(body) = body else { return Ok(request.body(Full::default())?) };
                 Ok(request
@@ -100,6 +102,12 @@ impl Call {
         }
         Ok(())
     }
+}
+
+/// Returns a key with the length of HAProxy's UUIDs, and like them in no order. Ascending keys would be cheaper to store.
+pub(crate) fn scattered(name: &str) -> String {
+    let hash = |half: u8| BuildHasherDefault::<DefaultHasher>::new().hash_one((half, name));
+    format!("{:016x}----{:016x}", hash(0), hash(1))
 }
 
 fn in_turn<T>(items: &[T], number: u64) -> Result<&T, Error> {

@@ -9,7 +9,8 @@ mod connection;
 mod tests;
 
 use std::{
-    cell::{Cell, RefCell},
+    cell::RefCell,
+    ops::Range,
     time::{Duration, Instant},
 };
 
@@ -73,11 +74,16 @@ impl Load {
     /// # Errors
     /// Fails if a client cannot connect at the start. Later failures are counted in the report.
     pub fn run(&self) -> Result<Report, Error> {
+        self.run_at_most(u64::MAX)
+    }
+
+    /// Like [`Self::run`], but ends early after this number of requests.
+    pub fn run_at_most(&self, requests: u64) -> Result<Report, Error> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
             let connections = timeout(TIMEOUT, self.connect()).await??;
-            let (report, sent, began) = (RefCell::new(Report::default()), Cell::new(0), Instant::now());
-            try_join_all(connections.into_iter().map(|connection| self.client(connection, began, &sent, &report))).await?;
+            let (report, numbers, began) = (RefCell::new(Report::default()), RefCell::new(0..requests), Instant::now());
+            try_join_all(connections.into_iter().map(|connection| self.client(connection, began, &numbers, &report))).await?;
             let mut report = Report { elapsed: began.elapsed(), ..report.into_inner() };
             report.latencies.sort_unstable();
             Ok(report)
@@ -99,9 +105,16 @@ impl Load {
         Ok(connections)
     }
 
-    async fn client(&self, mut connection: Connection, began: Instant, sent: &Cell<u64>, report: &RefCell<Report>) -> Result<(), Error> {
+    async fn client(
+        &self,
+        mut connection: Connection,
+        began: Instant,
+        numbers: &RefCell<Range<u64>>,
+        report: &RefCell<Report>,
+    ) -> Result<(), Error> {
         while began.elapsed() < self.duration {
-            let request = self.call.request(connection.endpoint(), &self.prefix, sent.replace(sent.get() + 1))?;
+            let Some(number) = numbers.borrow_mut().next() else { break };
+            let request = self.call.request(connection.endpoint(), &self.prefix, number)?;
             let start = Instant::now();
             let response = timeout(TIMEOUT, connection.send(request)).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
             match response.and_then(|response| self.call.check(response)) {

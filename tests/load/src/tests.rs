@@ -18,7 +18,7 @@ use prost::Message as _;
 use tokio::{net::TcpListener, runtime::Runtime};
 
 use super::*;
-use crate::call::{Found, KeyValue, frame};
+use crate::call::{Found, KeyValue, frame, scattered};
 
 type Reply = Response<BoxBody<Bytes, Infallible>>;
 
@@ -69,7 +69,8 @@ fn each_create_has_its_own_name_and_is_counted_once() {
     let create = Rest { paths: vec!["/a".to_owned()], body: Some(NAME.to_owned()), keyed: true, ..Rest::default() };
     let (report, seen) = run(Call::Rest(create), || rest(201, "keep-alive"));
     assert_eq!((report.successes(), report.errors, connections(&seen)), (seen.len() as u64, 0, seen.len().min(6)));
-    assert!(seen.iter().all(|(_, request)| request.method() == "POST" && request.headers()["idempotency-key"] == request.body()[..]));
+    assert!(seen.iter().all(|(_, request)| request.method() == "POST"
+        && request.headers()["idempotency-key"] == scattered(str::from_utf8(request.body()).unwrap())));
     assert_eq!(seen.iter().map(|(_, request)| request.body()).collect::<BTreeSet<_>>().len(), seen.len());
 }
 

@@ -2,7 +2,10 @@
 
 use anyhow::Result;
 
-use crate::{cargo, files, machines::programs, services::openstack::OpenStack};
+use crate::{cargo, files, install, machines::programs, services::openstack::OpenStack};
+
+/// The release whose instructions per request are to be halved.
+const BASELINE: &str = "728cfd8";
 
 /// `JEROBOAM_BINARY` names a release build to measure instead of this clone's.
 pub(crate) fn bench(arguments: &[&str]) -> Result<()> {
@@ -12,6 +15,14 @@ pub(crate) fn bench(arguments: &[&str]) -> Result<()> {
             .run()
             .map(|()| files::target("release/jeroboam"))?,
     };
+    if arguments.first() == Some(&"instructions") {
+        install::debian(&["valgrind"])?;
+        let is_given = arguments.iter().any(|argument| argument.starts_with("--baseline"));
+        let baseline = (!is_given).then(|| cargo::previous_release(BASELINE).map(|path| format!("--baseline={path}"))).transpose()?;
+        // Under valgrind the members are so slow that the load generator needs no optimization.
+        cargo::build(&["bench"])?;
+        return run(&member, &[arguments, baseline.as_deref().as_slice()].concat());
+    }
     // The load generator is optimised in the dev profile too.
     // These share the cores with the servers that a benchmark measures.
     cargo::build_optimized("bench", "fleet load", &["--config=profile.dev.package.'*'.opt-level=1"])?;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum, builder::RangedU64ValueParser};
 
-/// Benchmark Jeroboam and print Markdown; without a command: throughput, failover, large, capacity, and fleet on both backends
+/// Benchmark Jeroboam and print Markdown; without a command: throughput, failover, large, isolation, capacity, and fleet on both backends
 #[derive(Debug, Parser)]
 #[command(name = "bench")]
 pub(crate) struct Arguments {
@@ -77,12 +77,18 @@ pub(crate) struct Capacity {
     /// Each member's quota in percent of a core. The quotas of the first and the largest group should leave 80% of a core for the backend, or 40% on docker
     #[arg(long, default_value_t = Self::default().quota, value_parser = RangedU64ValueParser::<u32>::new().range(1..=10_000))]
     pub quota: u32,
+    /// conductor.leader_weight of all groups but the first
+    #[arg(long, default_value_t = Self::default().leader_weight, value_parser = RangedU64ValueParser::<u32>::new().range(1..=100))]
+    pub leader_weight: u32,
+    /// The number of runs of each comparison. The lowest result counts for the goal
+    #[arg(long, default_value_t = Self::default().runs, value_parser = RangedU64ValueParser::<usize>::new().range(1..=100))]
+    pub runs: usize,
 }
 
 /// Fits on two cores.
 impl Default for Capacity {
     fn default() -> Self {
-        Self { backend: Backend::Kubernetes, members: vec![3, 9], quota: 10 }
+        Self { backend: Backend::Kubernetes, members: vec![3, 9], quota: 10, leader_weight: 30, runs: 3 }
     }
 }
 
@@ -95,6 +101,17 @@ pub(crate) enum Benchmark {
     Failover,
     /// Measure lookups by name, /livez beside a sorted list, and memory, with up to 1,000,000 templates
     Large,
+    /// Measure a small read beside another project's 64 large lists
+    Isolation,
+    /// Count the instructions and allocations per request under valgrind, beside another build
+    Instructions {
+        /// The other release build
+        #[arg(long, value_name = "FILE")]
+        baseline: PathBuf,
+        /// Keep callgrind's profiles in this directory
+        #[arg(long, value_name = "DIRECTORY")]
+        profiles: Option<PathBuf>,
+    },
     /// Find how many clusters Raft groups of several sizes poll on time, with a CPU quota per member; needs root
     Capacity(Capacity),
     /// Create and poll very many clusters, then kill the leader

@@ -38,13 +38,24 @@ pub(crate) struct Settings {
     pub backup: Option<PathBuf>,
     /// The first member's number; 1 unless it is restored.
     pub first: usize,
+    /// A program with its arguments, which runs each member in its own process.
+    pub wrapper: Vec<String>,
 }
 
 impl Default for Settings {
     /// Three members without an engine, since no bays are created.
     fn default() -> Self {
         let set = vec!["drivers.docker.endpoint=".to_owned()];
-        Self { name: "jeroboam".to_owned(), ports: vec![24511, 24521, 24531], tokens: true, tenants: 0, set, backup: None, first: 1 }
+        Self {
+            name: "jeroboam".to_owned(),
+            ports: vec![24511, 24521, 24531],
+            tokens: true,
+            tenants: 0,
+            set,
+            backup: None,
+            first: 1,
+            wrapper: Vec::new(),
+        }
     }
 }
 
@@ -129,7 +140,8 @@ impl Cluster {
 
     fn start_member(&mut self, number: usize, port: u16, entry: &[String]) -> Result<()> {
         let log = std::fs::File::create(self.directory.join(format!("member-{number}.log")))?;
-        let mut command = Command::new(&self.program);
+        let mut command = Command::new("env");
+        command.args(&self.settings.wrapper).arg(&self.program);
         command.args(["server", "--name", &format!("bench-{number}"), "--log-format", "human"]).arg("--data-dir").arg(self.data(number));
         if self.settings.tokens {
             command.arg("--tokens").arg(self.directory.join("tokens.toml"));

@@ -1,7 +1,7 @@
 //! `make bench`: measures the release build, prints Markdown, and compares the results with their goals.
 //!
-//! Without a command it runs `throughput`, `failover`, `large`, `conduct::capacity`, and `conduct::fleet` on both backends. A missed goal
-//! does not change the exit status.
+//! Without a command it runs `throughput`, `failover`, `large`, `isolation`, `conduct::capacity`, and `conduct::fleet` on both backends. A
+//! missed goal does not change the exit status.
 
 mod arguments;
 mod backup;
@@ -9,6 +9,8 @@ mod conduct;
 mod etcd;
 mod failover;
 mod goal;
+mod instructions;
+mod isolation;
 mod jeroboam;
 mod large;
 mod lists;
@@ -104,6 +106,7 @@ fn run(arguments: &Arguments) -> Result<()> {
             let mut goals = throughput::run(arguments)?;
             goals.extend(failover::run(arguments)?);
             goals.extend(large::run(given)?);
+            goals.extend(isolation::run(given, arguments.seconds)?);
             goals.extend(conduct::capacity::run(arguments, &Capacity::default())?);
             for backend in [Backend::Kubernetes, Backend::Docker] {
                 goals.extend(conduct::fleet::run(given, &Fleet { backend, ..Fleet::default() })?);
@@ -113,6 +116,8 @@ fn run(arguments: &Arguments) -> Result<()> {
         None | Some(Benchmark::Throughput) => throughput::run(arguments)?,
         Some(Benchmark::Failover) => failover::run(arguments)?,
         Some(Benchmark::Large) => large::run(given)?,
+        Some(Benchmark::Isolation) => isolation::run(given, arguments.seconds)?,
+        Some(Benchmark::Instructions { baseline, profiles }) => instructions::run(given, baseline, profiles.as_deref())?,
         Some(Benchmark::Capacity(plan)) => conduct::capacity::run(arguments, plan)?,
         Some(Benchmark::Fleet(plan)) => conduct::fleet::run(given, plan)?,
         Some(Benchmark::Lists) => return lists::run(given),

@@ -42,6 +42,15 @@ pub(crate) fn load(endpoints: Vec<String>, call: Call, clients: u32, seconds: u3
     Load { endpoints, call, prefix, clients, duration: Duration::from_secs(seconds.into()) }
 }
 
+/// Sends this number of requests, and fails unless all succeed.
+pub(crate) fn send(endpoints: Vec<String>, call: Call, clients: u32, requests: u64) -> Result<()> {
+    let report = load(endpoints, call, clients, 600).run_at_most(requests)?;
+    if report.successes() < requests {
+        return Err(format!("only {} of {requests} requests succeeded: {:?}", report.successes(), report.first_error).into());
+    }
+    Ok(())
+}
+
 /// Runs a load on the servers with these process IDs. Their CPU time counts until `finish` returns.
 pub(crate) fn run(load: &Load, pids: &[u32], finish: impl FnOnce() -> Result<()>) -> Result<Measured> {
     let generator = [std::process::id()];

@@ -60,9 +60,9 @@ impl Passed {
 pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
     let (&base, sizes) = plan.members.split_first().filter(|(_, sizes)| !sizes.is_empty()).ok_or("--members needs at least two sizes")?;
     let (runtime, mut pairs) = (crate::runtime()?, Vec::new());
-    for &members in sizes {
-        let start = |slots| Group::start(&runtime, arguments.jeroboam.as_deref(), plan.backend, slots, INTERVAL);
-        let mut groups = [start(0..base)?, start(base..base + members)?];
+    for members in sizes.iter().flat_map(|members| std::iter::repeat_n(*members, plan.runs)) {
+        let start = |slots, set: &[String]| Group::start(&runtime, arguments.jeroboam.as_deref(), plan.backend, slots, INTERVAL, set);
+        let mut groups = [start(0..base, &[])?, start(base..base + members, &[format!("conductor.leader_weight={}", plan.leader_weight)])?];
         let quotas = match Quotas::new(&groups.iter().flat_map(|group| group.members.pids()).collect::<Vec<_>>()) {
             Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) => {
                 println!("SKIPPED: the capacity benchmark needs root and writable cgroups: {error}\n");
@@ -80,16 +80,25 @@ pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
         other.print(base);
     }
     println!();
+    let ratio = |[base, other]: &[Passed; 2]| other.of_linear(base);
+    let lowest = pairs.chunks(plan.runs).filter_map(|runs| runs.iter().min_by(|one, other| ratio(one).total_cmp(&ratio(other))));
     let points = |percent: &dyn Fn(&Passed, &Passed) -> f64| {
-        std::iter::once((f64::from(base), 100.0)).chain(pairs.iter().map(|[base, other]| (other.members(), percent(base, other)))).collect()
+        std::iter::once((f64::from(base), 100.0))
+            .chain(lowest.clone().map(|[base, other]| (other.members(), percent(base, other))))
+            .collect()
     };
     let measured = points(&|base, other| 100.0 * other.clusters as f64 / base.clusters as f64);
     let series = [("measured", measured), ("linear", points(&|base, other| 100.0 * other.members() / base.members()))];
     Plot { title: "Clusters polled on time, in percent of the first group's", x_label: "members", series }.save(arguments, "capacity")?;
     let goal = |[base, other]: &[Passed; 2]| {
-        Goal::at_least(format!("capacity of {} members", other.members()), other.of_linear(base), 0.9, "× linear")
+        Goal::at_least(
+            format!("capacity of {} members, lowest of {} runs", other.members(), plan.runs),
+            other.of_linear(base),
+            0.9,
+            "× linear",
+        )
     };
-    Ok(pairs.iter().map(goal).collect())
+    Ok(lowest.map(goal).collect())
 }
 
 /// Adds clusters to each group that keeps up, until neither does in the same step.

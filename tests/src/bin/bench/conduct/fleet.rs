@@ -35,7 +35,7 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
             .map(Goal::skipped)
             .collect());
     }
-    let mut group = Group::start(&runtime, given, plan.backend, 0..plan.members, INTERVAL)?;
+    let mut group = Group::start(&runtime, given, plan.backend, 0..plan.members, INTERVAL, &[])?;
     let (pids, began) = (group.members.pids(), Instant::now());
     println!("| {clusters} clusters of {:?} on {} members | Result |\n|---|---|", plan.backend, plan.members);
     group.grow(&runtime, clusters)?;

@@ -61,7 +61,14 @@ pub(super) enum Activity {
 
 impl Group {
     /// Starts a member in each of these slots, which select the ports.
-    pub(super) fn start(runtime: &Runtime, given: Option<&Path>, backend: Backend, slots: Range<u16>, interval: Duration) -> Result<Self> {
+    pub(super) fn start(
+        runtime: &Runtime,
+        given: Option<&Path>,
+        backend: Backend,
+        slots: Range<u16>,
+        interval: Duration,
+        further: &[String],
+    ) -> Result<Self> {
         let (directory, ports) = (tempfile::tempdir()?, Vec::from_iter(slots.map(|slot| 24511 + 10 * slot)));
         let endpoints = Vec::from_iter(ports.iter().map(|port| format!("127.0.0.1:{port}")));
         let (backend, mut set, mut template, mut request) = match backend {
@@ -81,6 +88,7 @@ impl Group {
         };
         set.extend(["poll_min", "poll_max"].map(|key| format!("conductor.{key}={}ms", interval.as_millis())));
         set.extend(["conductor.health_timeout=10m", "api.default_quota=1000000"].map(str::to_owned));
+        set.extend_from_slice(further);
         let settings = jeroboam::Settings { ports, set, tenants: tenants::PROJECTS, ..jeroboam::Settings::default() };
         let (members, tenants) = (jeroboam::Cluster::start(given, directory.path(), settings)?, Tenants::new(endpoints)?);
         members.wait_for_voters()?;
