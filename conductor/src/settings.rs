@@ -14,6 +14,8 @@ pub struct Settings {
     pub lease: Duration,
     /// Extra time the leader waits before reassigning a silent member's clusters, to cover clock drift.
     pub margin: Duration,
+    /// The percentage of its weight that this member has while it leads.
+    pub leader_weight: u32,
     /// Time a backend may need to finish a call whose sender is gone. A successor waits this long before any conflicting call.
     pub tail: Duration,
     /// Interval of the resync of all assignments, which covers lost notifications. Up to 20 % jitter is added.
@@ -60,6 +62,7 @@ impl Default for Settings {
         Self {
             lease: Duration::from_secs(5),
             margin: Duration::from_secs(1),
+            leader_weight: 100,
             // The drivers' declared value: 15 s.
             tail: limit::effect(Kind::ContainerStart).saturating_sub(limit::call(Kind::ContainerStart)),
             resync: Duration::from_secs(30),

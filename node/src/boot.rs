@@ -211,6 +211,7 @@ fn conductor_settings(config: &Config) -> conductor::Settings {
     conductor::Settings {
         lease: config.conductor.lease,
         margin: config.conductor.margin,
+        leader_weight: config.conductor.leader_weight,
         looks: config.conductor.poll_interval,
         watches: config.conductor.watches,
         unseen: config.conductor.health_timeout,

@@ -183,7 +183,7 @@ impl Balancer {
             finalize_upgrade(shared).await?;
         }
         let goal = self.goal(shared, leader).await?;
-        let mut candidates = candidates::of(&self.cache.members, leader.grants, shared.member());
+        let mut candidates = candidates::of(&self.cache.members, leader.grants, shared.member(), shared.settings.leader_weight);
         prefer_key_holders(&mut candidates, &self.cache.members, &shared.active_key().await?);
         let patience = shared.settings.lease + shared.settings.margin;
         let clusters = self.cache.entries(patience);

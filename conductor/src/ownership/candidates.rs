@@ -10,18 +10,13 @@ use crate::ownership::{
     plan::{Candidate, LeaseStatus},
 };
 
-/// The leader keeps at least this percentage of its weight.
-const LEADER_MIN: u64 = 20;
-
-/// Returns a candidate for each member.
-pub(crate) fn of(members: &BTreeMap<u64, Member>, grants: &Grants, leader: MemberId) -> Vec<Candidate> {
-    // An unused join token has a record too.
-    let started = members.values().filter(|member| member.incarnation > 0).count();
+/// Returns a candidate for each member. The leader keeps `percent` of its weight.
+pub(crate) fn of(members: &BTreeMap<u64, Member>, grants: &Grants, leader: MemberId, percent: u32) -> Vec<Candidate> {
     let candidate = |member: &Member| Candidate {
         member: member.id(),
         incarnation: member.incarnation,
         drivers: member.drivers.iter().cloned().collect(),
-        weight: if member.id() == leader { leader_weight(member.weight, started) } else { member.weight },
+        weight: if member.id() == leader { leader_weight(member.weight, percent) } else { member.weight },
         zone: member.zone.clone(),
         draining: member.draining,
         lease_status: grants.lease_status(member.id(), member.incarnation),
@@ -29,13 +24,9 @@ pub(crate) fn of(members: &BTreeMap<u64, Member>, grants: &Grants, leader: Membe
     members.values().map(candidate).collect()
 }
 
-/// The leader sends every entry to every member, and more members own more clusters that write. So its own work grows with the square of
-/// the group's size. With an equal share, it would be the first to fall behind with its polls.
-fn leader_weight(configured: u32, members: usize) -> u32 {
-    let relief = u64::try_from(members.saturating_sub(3)).unwrap_or(u64::MAX).saturating_pow(2).saturating_mul(2);
-    let percent = 100_u64.saturating_sub(relief).max(LEADER_MIN);
+fn leader_weight(configured: u32, percent: u32) -> u32 {
     let weight = if configured == 0 { 100 } else { u64::from(configured) };
-    u32::try_from((weight * percent).div_ceil(100)).unwrap_or(configured)
+    u32::try_from((weight * u64::from(percent)).div_ceil(100)).unwrap_or(configured)
 }
 
 /// Hides a driver of a member without a master key, as long as a member with one can take its clusters. Without the key a member can
@@ -43,6 +34,9 @@ fn leader_weight(configured: u32, members: usize) -> u32 {
 pub(crate) fn prefer_key_holders(candidates: &mut [Candidate], members: &BTreeMap<u64, Member>, active_key: &str) {
     let has_key =
         |candidate: &Candidate| active_key.is_empty() || members.get(&candidate.member.0).is_some_and(|member| member.opens_secrets);
+    if candidates.iter().all(has_key) {
+        return;
+    }
     // A silent member counts, because all are silent just after an election.
     let holders = candidates.iter().filter(|one| has_key(one) && one.lease_status != LeaseStatus::Lost && !one.draining);
     let offered: BTreeSet<String> = holders.flat_map(|holder| holder.drivers.iter().cloned()).collect();
@@ -60,15 +54,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_leader_of_more_than_three_members_weighs_less() {
-        let weights = |started: u64| {
-            let member = |number| (number, Member { number, incarnation: u64::from(number <= started), weight: 200, ..Member::default() });
+    fn only_the_leader_weighs_less() {
+        let weights = |percent| {
+            let member = |number| (number, Member { number, incarnation: 1, weight: 200, ..Member::default() });
             let grants = Grants::new(Duration::from_secs(5), Duration::from_secs(1));
-            let candidates = of(&(1..=40).map(member).collect(), &grants, MemberId(2));
+            let candidates = of(&(1..=9).map(member).collect(), &grants, MemberId(2), percent);
             (candidates[0].weight, candidates[1].weight)
         };
-        assert_eq!([1, 3, 5, 7, 9, 40].map(weights), [(200, 200), (200, 200), (200, 184), (200, 136), (200, 56), (200, 40)]);
-        assert_eq!([0, 1, u32::MAX].map(|configured| leader_weight(configured, 40)), [20, 1, u32::MAX / 5]);
+        assert_eq!([100, 30].map(weights), [(200, 200), (200, 60)]);
+        assert_eq!([0, 1, u32::MAX].map(|configured| leader_weight(configured, 20)), [20, 1, u32::MAX / 5]);
     }
 
     #[test]

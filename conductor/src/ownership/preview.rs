@@ -27,7 +27,7 @@ const REMARKS: usize = 1000;
 /// Returns a message if the request names an unknown member or the state cannot be read.
 pub(crate) async fn plan_for(shared: &Arc<Shared>, grants: &Grants, request: &PlanRequest) -> Result<PlanResponse, String> {
     let mut cache = read(shared).await.map_err(|error| error.to_string())?;
-    let mut candidates = candidates::of(&cache.members, grants, shared.member());
+    let mut candidates = candidates::of(&cache.members, grants, shared.member(), shared.settings.leader_weight);
     let about = MemberId(request.member);
     let asked = candidates.iter_mut().find(|candidate| candidate.member == about);
     let goal = match (request.question(), asked) {

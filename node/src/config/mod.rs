@@ -269,6 +269,8 @@ pub struct Conductor {
     pub lease: Duration,
     /// The leader's extra wait before it reassigns clusters.
     pub margin: Duration,
+    /// The percentage of its weight that a member has while it leads.
+    pub leader_weight: u32,
     /// The shortest and longest interval between two polls of a cluster.
     pub poll_interval: (Duration, Duration),
     /// The most engines whose events are watched.

@@ -216,6 +216,7 @@ impl Reader<'_> {
         Ok(Conductor {
             lease,
             margin: self.duration("conductor.margin")?,
+            leader_weight: self.number("conductor.leader_weight", 1, 100)?,
             poll_interval: (poll_min, poll_max),
             watches: self.number("conductor.watches", 0, 1_000_000)?,
             health_timeout: self.duration("conductor.health_timeout")?,
