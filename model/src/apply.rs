@@ -6,22 +6,27 @@
 use prost::Message;
 
 use crate::{
-    catalog,
+    bundle, catalog,
     change::Change,
     cluster, cluster_secrets,
-    command::{Command, IdempotencyKey, Proposal, texts},
+    command::{Actor, Command, IdempotencyKey, Origin, Proposal, texts},
     container,
     context::{Abort, CommandResult, Context},
     event::retention,
     federation,
-    idempotency::{key, origin},
+    idempotency::{
+        key,
+        origin::{Lookup, Window},
+    },
     keypair, ledger, member,
     meta::Meta,
     node, nodegroup, operation,
     outcome::Outcome,
     ownership, quota, record, sink, snapshot,
     tables::{Fault, Tables},
-    template, version, workload,
+    template,
+    version::{self, Gate},
+    workload,
 };
 
 /// A committed log entry.
@@ -33,13 +38,17 @@ pub struct Entry<'a> {
     pub term: u64,
     /// Log time in milliseconds: stamped by the leader, and monotonic.
     pub at_ms: u64,
-    /// An encoded [`crate::command::Proposal`].
+    /// An encoded [`crate::command::Proposal`], or a [`bundle`] of them.
     pub payload: &'a [u8],
 }
 
-/// The result of applying an entry.
+/// The result of applying a proposal.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Applied {
+    /// The origin that the proposal names.
+    pub origin: Option<Origin>,
+    /// The proposal's wall-clock time.
+    pub wall_ms: u64,
     /// The response to the proposer.
     pub outcome: Outcome,
     /// Whether the command was skipped because an earlier copy of the proposal may have been applied. The refusal in `outcome` then says
@@ -49,60 +58,92 @@ pub struct Applied {
     pub changes: Vec<Change>,
 }
 
-/// Applies one entry. The same state and entry produce the same bytes on every member.
+/// Applies one entry, and passes each of its encoded proposals to `report`, with its result. The same state and entry produce the same
+/// bytes on every member.
 ///
-/// After a fault, `tables` is partly modified: the caller must drop its transaction and stop.
-pub fn apply(tables: &mut dyn Tables, entry: &Entry<'_>) -> Result<Applied, Fault> {
-    let decoded = Proposal::decode(entry.payload);
-    let proposal = decoded.map_err(|error| Fault::Entry { index: entry.index, reason: error.to_string() })?;
-    let mut meta = Meta::read(tables)?;
-    version::supported(entry.index, &meta, &proposal)?;
-    meta.at_ms = meta.at_ms.max(entry.at_ms);
+/// After a fault, `tables` is partly modified: the caller must drop its transaction and the results, and stop.
+pub fn apply_all(tables: &mut dyn Tables, entry: &Entry<'_>, report: &mut dyn FnMut(&[u8], Applied)) -> Result<(), Fault> {
+    let (mut context, mut window) = (begin(tables, entry)?, Window::default());
+    // A payload that is neither a bundle nor a proposal faults as the latter.
+    let bundled = bundle::unpack(entry.payload).filter(|_| context.is_open(Gate::Bundles));
+    let (last, others) = bundled.as_deref().and_then(<[_]>::split_last).unwrap_or((&entry.payload, &[]));
+    for payload in others {
+        report(payload, apply_proposal(&mut context, &mut window, payload)?);
+    }
+    let applied = apply_proposal(&mut context, &mut window, last)?;
+    report(last, end(context, window, applied)?);
+    Ok(())
+}
 
-    let Proposal { origin, actor, key, wall_ms, min_version, command } = proposal;
-    let Some(command) = command else {
-        return Err(Fault::Entry { index: entry.index, reason: "there is no command in it".to_owned() });
-    };
-    let mut context = Context {
+/// [`apply_all`] for an entry that is no bundle.
+pub fn apply(tables: &mut dyn Tables, entry: &Entry<'_>) -> Result<Applied, Fault> {
+    let (mut context, mut window) = (begin(tables, entry)?, Window::default());
+    let applied = apply_proposal(&mut context, &mut window, entry.payload)?;
+    end(context, window, applied)
+}
+
+fn begin<'a>(tables: &'a mut dyn Tables, entry: &Entry<'_>) -> Result<Context<'a>, Fault> {
+    let mut meta = Meta::read(tables)?;
+    meta.at_ms = meta.at_ms.max(entry.at_ms);
+    Ok(Context {
         tables,
         index: entry.index,
         term: entry.term,
         at_ms: meta.at_ms,
-        wall_ms,
-        actor: actor.unwrap_or_default(),
+        wall_ms: 0,
+        actor: Actor::default(),
         meta,
         changes: Vec::new(),
         events: 0,
         operations: 0,
         reporter: None,
         fault: None,
+    })
+}
+
+fn apply_proposal(context: &mut Context<'_>, window: &mut Window, payload: &[u8]) -> Result<Applied, Fault> {
+    let index = context.index;
+    let mut proposal = Proposal::default();
+    proposal.merge(payload).map_err(|error| Fault::Entry { index, reason: error.to_string() })?;
+    version::supported(index, &context.meta, &proposal)?;
+    let Proposal { origin, actor, key, wall_ms, min_version, command } = proposal;
+    let Some(command) = command else {
+        return Err(Fault::Entry { index, reason: "there is no command in it".to_owned() });
     };
+    (context.wall_ms, context.actor, context.reporter) = (wall_ms, actor.unwrap_or_default(), None);
     let known = match &origin {
-        Some(origin) => origin::look_up(context.tables, &context.meta, origin)?,
-        None => origin::Lookup::Fresh,
+        Some(origin) => window.look_up(context, origin)?,
+        None => Lookup::Fresh,
     };
-    let indeterminate = matches!(known, origin::Lookup::Refused(_));
+    let indeterminate = matches!(known, Lookup::Refused(_));
     let outcome = match known {
-        origin::Lookup::Applied(outcome) => outcome,
-        origin::Lookup::Refused(refusal) => Outcome::refused(entry.index, refusal),
-        origin::Lookup::Fresh => {
-            let kept = origin.filter(|origin| !removes_member(&command, origin.member));
-            let outcome = run_idempotent(&mut context, key, min_version, command)?;
-            match kept {
-                Some(origin) => origin::store(context.tables, &mut context.meta, &origin, outcome)?,
-                None => outcome,
+        Lookup::Applied(outcome) => outcome,
+        Lookup::Refused(refusal) => Outcome::refused(index, refusal),
+        Lookup::Fresh => {
+            let kept = origin.as_ref().filter(|origin| !removes_member(&command, origin.member));
+            let outcome = run_idempotent(context, key, min_version, command)?;
+            if let Some(origin) = kept {
+                window.store(context, origin, outcome.clone())?;
             }
+            outcome
         }
     };
+    Ok(Applied { origin, wall_ms, outcome, indeterminate, changes: distinct(std::mem::take(&mut context.changes)) })
+}
+
+/// Ends an entry. The changes that belong to no proposal are added to those of the `last`.
+fn end(mut context: Context<'_>, mut window: Window, last: Applied) -> Result<Applied, Fault> {
+    window.flush(context.tables);
+    context.changes = last.changes;
     retention::enforce(&mut context)?;
-    let Context { tables, meta, mut changes, fault, .. } = context;
-    if let Some(fault) = fault {
-        return Err(fault);
-    }
-    record::replace(tables, None, &meta);
+    record::overwrite(context.tables, &context.meta);
+    context.fault.map_or(Ok(Applied { changes: distinct(context.changes), ..last }), Err)
+}
+
+fn distinct(mut changes: Vec<Change>) -> Vec<Change> {
     changes.sort_unstable();
     changes.dedup();
-    Ok(Applied { outcome, indeterminate, changes })
+    changes
 }
 
 /// Runs the command, unless its idempotency key already has a stored outcome.
@@ -110,9 +151,8 @@ fn run_idempotent(context: &mut Context<'_>, key: Option<IdempotencyKey>, min_ve
     if let Err(rejection) = texts::validate(&context.actor, &command) {
         return Ok(Outcome::refused(context.index, rejection.render(&context.meta)));
     }
-    if let Some(key) = &key
-        && let Some(outcome) = key::look_up(context, key)?
-    {
+    let stored = key.as_ref().map(|key| key::read(context, key)).transpose()?.flatten();
+    if let Some(outcome) = key.as_ref().zip(stored.as_ref()).and_then(|(key, stored)| stored.replay(context, key)) {
         return Ok(outcome);
     }
     let answer = version::ensure_raised(&context.meta, min_version).map_err(Abort::from).and_then(|()| run(context, command));
@@ -122,7 +162,9 @@ fn run_idempotent(context: &mut Context<'_>, key: Option<IdempotencyKey>, min_ve
         Err(Abort::Fault(fault)) => return Err(fault),
     };
     if let Some(key) = key {
-        key::store(context, key, &outcome)?;
+        // The command may have deleted the expired record.
+        let expired = if stored.is_some() { key::read(context, &key)? } else { None };
+        key::store(context, key, expired.as_ref(), &outcome)?;
     }
     Ok(outcome)
 }

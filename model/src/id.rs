@@ -138,11 +138,11 @@ impl<K> Message for Id<K> {
         if tag != 1 {
             return encoding::skip_field(wire, tag, buf, ctx);
         }
-        let mut bytes = Vec::new();
-        encoding::bytes::merge(wire, &mut bytes, buf, ctx)?;
+        encoding::check_wire_type(WireType::LengthDelimited, wire)?;
+        let length = encoding::decode_varint(buf)?;
         #[expect(deprecated, reason = "prost offers no other way to make a decode error by hand")]
-        let uuid = Uuid::from_slice(&bytes).map_err(|_| DecodeError::new("an id is 16 bytes"))?;
-        self.uuid = uuid;
+        let bits = buf.try_get_u128().ok().filter(|_| length == 16).ok_or_else(|| DecodeError::new("an id is 16 bytes"))?;
+        self.uuid = Uuid::from_u128(bits);
         Ok(())
     }
 

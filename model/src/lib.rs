@@ -8,6 +8,7 @@
 //! `command`, `apply`, `outcome`, `idempotency` (retries) and `version` (rolling upgrades). `check` lists the invariants.
 
 pub mod apply;
+pub mod bundle;
 pub mod catalog;
 mod change;
 pub mod check;
@@ -17,6 +18,7 @@ pub mod command;
 pub mod container;
 mod context;
 pub mod defaults;
+mod delimited;
 pub mod driver;
 mod dry_run;
 pub mod event;
@@ -56,7 +58,7 @@ pub mod workload;
 #[doc(hidden)]
 pub use fail;
 
-pub use apply::{Applied, Entry, apply};
+pub use apply::{Applied, Entry, apply, apply_all};
 pub use change::Change;
 pub use command::{Actor, Command, IdempotencyKey, Origin, Proposal};
 pub use dry_run::{DryRun, preview};

@@ -129,59 +129,46 @@ pub enum Index {
     SnapshotUnfinished = 230,
     /// Containers by the host ports that they take; see [`crate::container::port`].
     ContainerByPort = 240,
+    /// Queues of idempotency keys by the earliest expiry of a page.
+    KeyQueueByExpiry = 241,
+}
+
+/// Concatenates the parts of a key. Unlike `concat`, it is unrolled, so parts of a fixed length need no call.
+#[inline(always)]
+pub(crate) fn joined<const N: usize>(parts: [&[u8]; N]) -> Vec<u8> {
+    let mut key = Vec::with_capacity(parts.iter().map(|part| part.len()).sum());
+    parts.iter().for_each(|part| key.extend_from_slice(part));
+    key
 }
 
 /// Returns a record's key prefixed with its table.
 pub fn full_key(table: u8, key: &[u8]) -> Vec<u8> {
-    let mut whole = Vec::with_capacity(1 + key.len());
-    whole.push(table);
-    whole.extend_from_slice(key);
-    whole
+    joined([&[table], key])
 }
 
 /// Returns the prefix of all rows of `index` under `sort`.
 pub fn index_prefix(index: Index, sort: &[u8]) -> Vec<u8> {
-    let mut prefix = Vec::with_capacity(2 + sort.len());
-    prefix.push(table::INDEX);
-    prefix.push(index as u8);
-    prefix.extend_from_slice(sort);
-    prefix
+    joined([&[table::INDEX, index as u8], sort])
 }
 
 /// Encodes a text and a serial as a sort key.
 pub fn text_serial_key(text: &str, serial: u64) -> Vec<u8> {
-    let mut key = Vec::with_capacity(text.len() + 9);
-    key.extend_from_slice(text.as_bytes());
-    key.push(0);
-    key.extend_from_slice(&serial.to_be_bytes());
-    key
+    joined([text.as_bytes(), &[0], &serial.to_be_bytes()])
 }
 
 /// Encodes a project, a name and a serial as a sort key.
 pub fn texts_serial_key(text: &str, name: &str, serial: u64) -> Vec<u8> {
-    let mut key = Vec::with_capacity(text.len() + name.len() + 10);
-    key.extend_from_slice(text.as_bytes());
-    key.push(0);
-    key.extend_from_slice(name.as_bytes());
-    key.push(0);
-    key.extend_from_slice(&serial.to_be_bytes());
-    key
+    joined([text.as_bytes(), &[0], name.as_bytes(), &[0], &serial.to_be_bytes()])
 }
 
 /// Encodes an ID and a serial as a sort key.
 pub fn id_serial_key(id: &[u8; 16], serial: u64) -> Vec<u8> {
-    let mut key = Vec::with_capacity(24);
-    key.extend_from_slice(id);
-    key.extend_from_slice(&serial.to_be_bytes());
-    key
+    joined([id, &serial.to_be_bytes()])
 }
 
 /// Encodes a text as part of a sort key. It ends with a zero byte, which `command::texts` bans from the text itself.
 pub fn text_key(text: &str) -> Vec<u8> {
-    let mut key = Vec::with_capacity(text.len() + 1);
-    key.extend_from_slice(text.as_bytes());
-    key.push(0);
-    key
+    joined([text.as_bytes(), &[0]])
 }
 
 pub(crate) fn index_rows<R: Record>(record: &R) -> Vec<Vec<u8>> {
@@ -190,12 +177,19 @@ pub(crate) fn index_rows<R: Record>(record: &R) -> Vec<Vec<u8>> {
 }
 
 fn index_row((index, sort): &(Index, Vec<u8>), key: &[u8]) -> Vec<u8> {
-    [&[table::INDEX, *index as u8], sort.as_slice(), key].concat()
+    joined([&[table::INDEX, *index as u8], sort, key])
 }
 
 /// Returns whether an index row holds the whole record.
 pub(crate) fn clustered<R: Record>(row: &[u8]) -> bool {
     R::CLUSTERED.iter().any(|index| row.get(1) == Some(&(*index as u8)))
+}
+
+/// Like `encode_to_vec`, but into a buffer that cannot grow, which makes each of the many small writes cheaper.
+pub fn encode(message: &impl Message) -> Vec<u8> {
+    let mut bytes = vec![0; message.encoded_len()];
+    message.encode_raw(&mut bytes.as_mut_slice());
+    bytes
 }
 
 /// Decodes a stored record.
@@ -218,7 +212,7 @@ pub fn put<R: Record>(tables: &mut (impl Tables + ?Sized), record: &R) -> Result
 
 /// Like [`put`], for a caller that has the previous version (`None` for a new record).
 pub fn replace<R: Record>(tables: &mut (impl Tables + ?Sized), previous: Option<&R>, record: &R) {
-    let (key, entries, covered, whole) = (record.key(), record.indexes(), record.covered(), record.encode_to_vec());
+    let (key, entries, covered, whole) = (record.key(), record.indexes(), record.covered(), encode(record));
     debug_assert!(previous.is_none_or(|previous| previous.key() == key), "a record keeps its key");
     let before = previous.map(R::indexes).unwrap_or_default();
     let same = previous.is_some_and(|previous| previous.covered() == covered);
@@ -233,6 +227,11 @@ pub fn replace<R: Record>(tables: &mut (impl Tables + ?Sized), previous: Option<
         }
     }
     tables.put(full_key(R::TABLE, &key), whole);
+}
+
+/// Like [`put`], for a record whose index rows, if it has any, are unchanged.
+pub(crate) fn overwrite<R: Record>(tables: &mut (impl Tables + ?Sized), record: &R) {
+    tables.put(full_key(R::TABLE, &record.key()), encode(record));
 }
 
 /// Returns whether there is a record under `key` of `R`'s table; reads no index and decodes nothing.

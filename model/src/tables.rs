@@ -23,6 +23,10 @@ pub mod table {
     pub const IDEMPOTENCY: u8 = b'i';
     /// Secondary indexes of all records.
     pub const INDEX: u8 = b'x';
+    /// The full pages of the queues of idempotency keys, by project and number.
+    pub const KEY_PAGE: u8 = b'u';
+    /// The queues of idempotency keys by project.
+    pub const KEY_QUEUE: u8 = b'j';
     /// Key pairs by ID.
     pub const KEY_PAIR: u8 = b'y';
     /// The rows of ledgers by cluster and name.

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 16;
+pub const VERSION: u32 = 17;
 
 /// The cluster version of containers that serve, their streams, and encrypted specs.
 pub const SERVING: u32 = 15;
@@ -79,6 +79,10 @@ pub enum Gate {
     /// One project neither halts nor delays a fleet upgrade, a cluster remembers its former trusts, and new clusters are told from old
     /// ones ([`Coverage`]).
     TenantIsolation,
+    /// An entry may hold a [`crate::bundle`] of proposals.
+    Bundles,
+    /// New idempotency keys are listed in their project's queue instead of two indexes.
+    KeyQueues,
 }
 
 impl Gate {
@@ -99,6 +103,7 @@ impl Gate {
             | Self::RotationChangesUser => 12,
             Self::ContainerDetails | Self::RefusedWorkloadsAreDeleted => SERVING,
             Self::TimeoutsKeepTheirCause | Self::TenantIsolation => 16,
+            Self::Bundles | Self::KeyQueues => crate::bundle::SINCE,
         };
         cluster_version >= since
     }

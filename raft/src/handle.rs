@@ -88,8 +88,8 @@ impl Handle {
     ///
     /// # Errors
     /// [`Error::Timeout`], [`Error::Fatal`]: the outcome is unknown. Any other: it was not accepted.
-    pub async fn write(&self, write: Write, deadline: Instant) -> Result<Written, Error> {
-        self.with_quorum(Box::pin(self.core.write(write, deadline)), |_| Error::Timeout).await
+    pub fn write(&self, write: Write, deadline: Instant) -> impl Future<Output = Result<Written, Error>> {
+        self.with_quorum(Box::pin(self.core.write(write, deadline)), |_| Error::Timeout)
     }
 
     /// Returns a view of the state with the given consistency.

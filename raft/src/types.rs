@@ -1,6 +1,6 @@
 //! openraft's types as this crate uses them.
 
-use std::{fmt, sync::Arc};
+use std::fmt;
 
 use bytes::Bytes;
 use openraft::{
@@ -54,14 +54,14 @@ pub(crate) type Payload = openraft::EntryPayload<Command, Membership>;
 pub(crate) type Entry = openraft::Entry<LeaderId, Payload>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, Membership>;
 
-/// The payload of a log entry: one encoded proposal, which is not decoded until it is applied.
+/// The payload of a log entry: one encoded proposal or a bundle, which is not decoded until it is applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Command {
     /// Log time, stamped by the leader.
     pub(crate) at_ms: u64,
-    /// A copy of the origin inside `payload`, available without decoding.
+    /// A copy of the origin inside `payload`, which earlier releases need. Zero for a bundle.
     pub(crate) origin: Origin,
-    /// An encoded `model::Proposal`.
+    /// An encoded `model::Proposal`, or a [`model::bundle`].
     pub(crate) payload: Bytes,
 }
 
@@ -95,22 +95,18 @@ pub(crate) trait Proposer: Send + Sync + 'static {
     fn completed(&self, sequence: u64, rejection: Option<Rejection>);
 }
 
-/// openraft's responder. Reports rejections to the proposer; the state machine completes applied proposals.
-pub(crate) struct ProposalResponder<T> {
-    proposer: Arc<dyn Proposer>,
-    sequence: u64,
-    classify: fn(&T) -> Option<Rejection>,
-}
+/// openraft's responder. Reports rejections to the proposers; the state machine completes applied proposals.
+pub(crate) struct ProposalResponder<T>(Box<dyn FnOnce(T) + Send + Sync>);
 
 impl ProposalResponder<ClientWriteResult<Types>> {
-    pub(crate) fn new(proposer: Arc<dyn Proposer>, sequence: u64) -> Self {
-        Self { proposer, sequence, classify: |result| result.as_ref().err().map(|_| Rejection::NotLeader) }
+    pub(crate) fn new(completed: impl FnOnce(Option<Rejection>) + Send + Sync + 'static) -> Self {
+        Self(Box::new(|result| completed(result.err().map(|_| Rejection::NotLeader))))
     }
 }
 
 impl<T: OptionalSend + 'static> Responder<Types, T> for ProposalResponder<T> {
     fn on_complete(self, result: T) {
-        self.proposer.completed(self.sequence, (self.classify)(&result));
+        (self.0)(result);
     }
 }
 

@@ -86,6 +86,7 @@ impl Range<'_> {
     }
 
     /// The same range as bounds for an ordered map.
+    #[cfg(feature = "sim")]
     pub(crate) fn bounds(&self) -> (std::ops::Bound<&[u8]>, std::ops::Bound<&[u8]>) {
         use std::ops::Bound::{Excluded, Included, Unbounded};
         (Included(self.start), self.end.map_or(Unbounded, Excluded))

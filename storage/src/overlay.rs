@@ -3,7 +3,9 @@
 //! A put or delete hides the underlying row. A range deletion hides the underlying rows, but not later puts. Merged scans, forward or
 //! reverse, see exactly what the store would show with the changes applied.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, btree_map};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use bytes::Bytes;
 use model::Visit;
@@ -15,8 +17,28 @@ use crate::error::Error;
 /// The changes to one family.
 #[derive(Debug, Default)]
 pub(crate) struct Overlay {
-    rows: BTreeMap<Vec<u8>, Option<Bytes>>,
+    rows: BTreeMap<Key<'static>, Option<Bytes>>,
     gaps: Vec<(Vec<u8>, Vec<u8>)>,
+}
+
+/// A key that sorts as its bytes do. Most comparisons end at the head, without following a pointer.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key<'a> {
+    /// The first bytes, padded with zeros.
+    head: (u64, u64),
+    bytes: Cow<'a, [u8]>,
+}
+
+impl<'a> Key<'a> {
+    fn new(bytes: impl Into<Cow<'a, [u8]>>) -> Self {
+        let bytes = bytes.into();
+        Self { head: (head(&bytes), head(bytes.get(8..).unwrap_or_default())), bytes }
+    }
+}
+
+/// Returns the first bytes of a key, padded with zeros. A lower head means a lower key.
+pub(crate) fn head(key: &[u8]) -> u64 {
+    u64::from_be_bytes(key.first_chunk().copied().unwrap_or_else(|| std::array::from_fn(|at| key.get(at).copied().unwrap_or(0))))
 }
 
 /// The result of looking up a key.
@@ -32,16 +54,12 @@ pub(crate) enum Lookup {
 impl Overlay {
     /// Puts or, with `None`, deletes a key.
     pub(crate) fn set(&mut self, key: Vec<u8>, value: Option<Bytes>) {
-        self.rows.insert(key, value);
+        self.rows.insert(Key::new(key), value);
     }
 
     /// Deletes a range.
     pub(crate) fn delete_range(&mut self, start: &[u8], end: &[u8]) {
-        let hidden: Vec<Vec<u8>> =
-            self.rows.range::<[u8], _>(Range { start, end: Some(end), reverse: false }.bounds()).map(|(key, _)| key.clone()).collect();
-        for key in hidden {
-            self.rows.remove(&key);
-        }
+        self.rows.extract_if(Key::new(start.to_vec())..Key::new(end.to_vec()), |_, _| true).for_each(drop);
         self.gaps.push((start.to_vec(), end.to_vec()));
     }
 
@@ -58,7 +76,7 @@ impl Overlay {
     }
 
     pub(crate) fn lookup(&self, key: &[u8]) -> Lookup {
-        match self.rows.get(key) {
+        match self.rows.get(&Key::new(key)) {
             Some(Some(value)) => Lookup::Value(value.clone()),
             Some(None) => Lookup::Deleted,
             None if self.hides(key) => Lookup::Deleted,
@@ -68,12 +86,12 @@ impl Overlay {
 
     /// The changed keys in order with their new values.
     pub(crate) fn rows(&self) -> impl Iterator<Item = (&[u8], Option<&Bytes>)> {
-        self.rows.iter().map(|(key, value)| (key.as_slice(), value.as_ref()))
+        self.rows.iter().map(|(key, value)| (&*key.bytes, value.as_ref()))
     }
 
     /// Like [`Self::rows`], without a copy.
     pub(crate) fn into_rows(self) -> impl Iterator<Item = (Vec<u8>, Option<Bytes>)> {
-        self.rows.into_iter()
+        self.rows.into_iter().map(|(key, value)| (key.bytes.into_owned(), value))
     }
 
     /// Returns the number of changed keys.
@@ -96,14 +114,14 @@ impl Overlay {
         if range.is_empty() {
             return Ok(());
         }
-        let mut rows = self.rows.range::<[u8], _>(range.bounds());
+        let mut rows = self.range(range).map(|(key, change)| (&*key.bytes, change));
         let mut step = move || if range.reverse { rows.next_back() } else { rows.next() };
         let mut own = step();
         let mut stopped = false;
         below(&mut |key, value| {
             while let Some((mine, change)) = own {
-                let before = if range.reverse { mine.as_slice() > key } else { mine.as_slice() < key };
-                if !before && mine.as_slice() != key {
+                let before = if range.reverse { mine > key } else { mine < key };
+                if !before && mine != key {
                     break;
                 }
                 own = step();
@@ -134,6 +152,11 @@ impl Overlay {
             own = step();
         }
         Ok(())
+    }
+
+    fn range<'a>(&'a self, range: Range<'a>) -> btree_map::Range<'a, Key<'a>, Option<Bytes>> {
+        let (start, end) = (Included(Key::new(range.start)), range.end.map_or(Unbounded, |end| Excluded(Key::new(end))));
+        self.rows.range((start, end))
     }
 
     fn hides(&self, key: &[u8]) -> bool {

@@ -7,11 +7,15 @@ use crate::{
     cluster::Cluster,
     event::Event,
     federation::{Federation, MEMBERS},
-    idempotency::{IdempotencyRecord, ORIGIN_WINDOW, ProposalRecord, key::KeyCount, origin},
+    idempotency::{
+        IdempotencyRecord, ORIGIN_WINDOW, ProposalRecord, origin,
+        queue::{KeyPage, KeyQueue},
+    },
+    legacy::key::KeyCount,
     member::Member,
     meta::Meta,
     quota::{Quota, USAGE, Usage, counter},
-    record,
+    record::{self, Record as _},
     sink::{self, Sink},
     tables::{Fault, KeyRange, View, Visit, table},
     version,
@@ -35,7 +39,8 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
         }
     }
     events(view, &meta, violations)?;
-    keys(view, &meta, violations)?;
+    key_queues(view, violations)?;
+    legacy_keys(view, &meta, violations)?;
     usages(view, violations)?;
     counters(view, &meta, violations)?;
     if origin::latest(view)? != meta.latest {
@@ -125,9 +130,32 @@ fn counters(view: &(impl View + ?Sized), meta: &Meta, violations: &mut Vec<Strin
     Ok(())
 }
 
-fn keys(view: &(impl View + ?Sized), meta: &Meta, violations: &mut Vec<String>) -> Result<(), Fault> {
+/// Checks that each key is on exactly one page, which neither expires before the key nor before its queue is due.
+fn key_queues(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {
+    let queued = record::all::<IdempotencyRecord>(view)?.into_iter().filter(|held| held.page != 0);
+    let mut keys: BTreeMap<_, _> = queued.map(|held| (record::full_key(table::IDEMPOTENCY, &held.key()), held)).collect();
+    let mut pages: BTreeMap<_, _> = record::all::<KeyPage>(view)?.into_iter().map(|page| (page.key(), page)).collect();
+    for KeyQueue { newest, oldest, due_ms } in record::all(view)? {
+        let project = &newest.project_id;
+        for number in oldest..=newest.number {
+            let page = if number == newest.number { Some(newest.clone()) } else { pages.remove(&record::text_serial_key(project, number)) };
+            let is_sound = |page: KeyPage| {
+                let fits = |held: IdempotencyRecord| held.page == number && held.expires_ms <= page.expires_ms;
+                page.rows().all(|row| keys.remove(&row).is_some_and(fits)) && due_ms <= page.expires_ms
+            };
+            if !page.is_some_and(is_sound) {
+                violations.push(format!("page {number} of the idempotency keys of project {project} is missing or does not match them"));
+            }
+        }
+    }
+    violations.extend(keys.values().map(|held| format!("key {} of project {} is on no page", held.key, held.project_id)));
+    violations.extend(pages.values().map(|page| format!("page {} of project {} is in no queue", page.number, page.project_id)));
+    Ok(())
+}
+
+fn legacy_keys(view: &(impl View + ?Sized), meta: &Meta, violations: &mut Vec<String>) -> Result<(), Fault> {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-    for held in record::all::<IdempotencyRecord>(view)? {
+    for held in record::all::<IdempotencyRecord>(view)?.into_iter().filter(|held| held.page == 0) {
         *counts.entry(held.project_id.clone()).or_default() += 1;
         let floor = KeyCount::read(view, &held.project_id)?.floor_ms.max(meta.key_floor_ms);
         if held.expires_ms < floor {

@@ -9,7 +9,10 @@ use crate::{
     container::Container,
     event::Event,
     federation::Federation,
-    idempotency::{IdempotencyRecord, ProposalRecord},
+    idempotency::{
+        IdempotencyRecord, ProposalRecord,
+        queue::{KeyPage, KeyQueue},
+    },
     keypair::KeyPair,
     ledger::LedgerRow,
     member::Member,
@@ -33,6 +36,8 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
     check_table::<Container>(view, &mut rows, violations)?;
     check_table::<Event>(view, &mut rows, violations)?;
     check_table::<Federation>(view, &mut rows, violations)?;
+    check_table::<KeyPage>(view, &mut rows, violations)?;
+    check_table::<KeyQueue>(view, &mut rows, violations)?;
     check_table::<KeyPair>(view, &mut rows, violations)?;
     check_table::<LedgerRow>(view, &mut rows, violations)?;
     check_table::<Member>(view, &mut rows, violations)?;
@@ -119,7 +124,7 @@ fn check_table<R: Record>(
 }
 
 fn known_tables(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Result<(), Fault> {
-    const TABLES: [u8; 23] = [
+    const TABLES: [u8; 25] = [
         table::CATALOG,
         table::CLUSTER,
         table::CONTAINER,
@@ -127,7 +132,9 @@ fn known_tables(view: &(impl View + ?Sized), violations: &mut Vec<String>) -> Re
         table::FEDERATION,
         table::IDEMPOTENCY,
         table::INDEX,
+        table::KEY_PAGE,
         table::KEY_PAIR,
+        table::KEY_QUEUE,
         table::LEDGER,
         table::MEMBER,
         table::META,

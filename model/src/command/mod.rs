@@ -52,7 +52,7 @@ pub use step::{DelegatedTrust, StepBegin, StepEnd};
 pub use template::{TemplateCreate, TemplateDelete, TemplateImport, TemplateUpdate};
 pub use workload::{WorkloadCreate, WorkloadDelete, WorkloadExecute, WorkloadUpdate};
 
-/// The payload of a log entry.
+/// The payload of a log entry, or one part of a [`crate::bundle`], to which tag 6 belongs.
 #[derive(Clone, PartialEq, Message)]
 pub struct Proposal {
     /// Identifies the proposal, to deduplicate the member's own retries.

@@ -14,7 +14,7 @@ pub use retention::{BACKLOG, BOUNDS, RETENTION, bounds};
 
 use crate::{
     id::{ClusterId, ContainerId, OperationId},
-    record::{Index, Record},
+    record::{Index, Record, joined},
     tables::table,
 };
 
@@ -135,7 +135,7 @@ impl Verdict {
 impl Record for Event {
     const TABLE: u8 = table::EVENT;
     fn key(&self) -> Vec<u8> {
-        [self.index.to_be_bytes().as_slice(), &self.part.to_be_bytes()].concat()
+        joined([&self.index.to_be_bytes(), &self.part.to_be_bytes()])
     }
     // `retention::EventKeys` must have every field that is used here.
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {

@@ -6,6 +6,7 @@
 
 pub mod key;
 pub mod origin;
+pub(crate) mod queue;
 
 pub use key::IdempotencyRecord;
-pub use origin::{ORIGIN_WINDOW, ProposalRecord};
+pub use origin::{ORIGIN_SPAN, ORIGIN_WINDOW, ProposalRecord};

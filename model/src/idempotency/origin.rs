@@ -1,28 +1,37 @@
 //! The origin window: the last [`ORIGIN_WINDOW`] proposals of each member, with their outcomes.
 //!
 //! A proposal's slot is its sequence modulo the window. If the slot holds the same proposal, its outcome is returned. If it holds a *later*
-//! one, it is unknown whether this one was applied, so it is refused. A member must therefore never have more than a window of proposals in
-//! flight.
+//! one, it is unknown whether this one was applied, so it is refused. A member must therefore keep its proposals in flight within
+//! [`ORIGIN_SPAN`].
+//!
+//! Consecutive proposals of one bundle share the slot of the first. So a lookup reads all slots in which such a run may have begun, and a
+//! later proposal in any of them makes the outcome unknown.
 //!
 //! Nearly all proposals arrive in order. One that is newer than its member's latest was never applied, so its slot, which is unlikely to be
 //! cached, is not read.
 
 use std::collections::BTreeMap;
 
-use prost::Message as _;
-
 use crate::{
+    bundle,
     command::Origin,
+    context::Context,
     member::Member,
     message::Message,
     meta::Meta,
     outcome::{Class, Outcome, Refusal},
     record::{self, Record, full_key},
     tables::{Fault, KeyRange, Tables, View, Visit, table},
+    version::Gate,
 };
 
 /// The number of proposals stored per member.
 pub const ORIGIN_WINDOW: u64 = 8192;
+
+/// The number of consecutive proposals of which none can overwrite the outcome of another.
+pub const ORIGIN_SPAN: u64 = ORIGIN_WINDOW - RUN_MAX;
+
+const RUN_MAX: u64 = bundle::PROPOSALS_MAX as u64;
 
 /// A stored proposal and its outcome, keyed by member and slot.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -39,6 +48,19 @@ pub struct ProposalRecord {
     /// The proposal's outcome.
     #[prost(message, optional, tag = "4")]
     pub outcome: Option<Outcome>,
+    /// The outcomes of the member's next proposals, which were in the same bundle.
+    #[prost(message, repeated, tag = "5")]
+    pub following: Vec<Outcome>,
+}
+
+impl ProposalRecord {
+    fn last(&self) -> Origin {
+        Origin { member: self.member, incarnation: self.incarnation, sequence: self.sequence.saturating_add(self.following.len() as u64) }
+    }
+
+    fn is_followed_by(&self, origin: &Origin) -> bool {
+        origin.sequence.checked_sub(1).is_some_and(|sequence| self.last() == Origin { sequence, ..*origin })
+    }
 }
 
 impl Record for ProposalRecord {
@@ -72,20 +94,66 @@ pub(crate) enum Lookup {
     Refused(Refusal),
 }
 
-pub(crate) fn look_up(view: &(impl View + ?Sized), meta: &Meta, origin: &Origin) -> Result<Lookup, Fault> {
-    if meta.latest.iter().any(|latest| latest.member == origin.member && position(latest) < position(origin)) {
-        return Ok(Lookup::Fresh);
+/// The window during one entry.
+#[derive(Default)]
+pub(crate) struct Window {
+    /// The latest run of proposals, which is not written yet.
+    run: Option<ProposalRecord>,
+}
+
+impl Window {
+    pub(crate) fn look_up(&mut self, context: &mut Context<'_>, origin: &Origin) -> Result<Lookup, Fault> {
+        if context.meta.latest.iter().any(|latest| latest.member == origin.member && position(latest) < position(origin)) {
+            return Ok(Lookup::Fresh);
+        }
+        self.flush(context.tables);
+        let (slots, mut newest) = (if context.is_open(Gate::Bundles) { bundle::PROPOSALS_MAX } else { 1 }, None);
+        for (offset, first) in (0..=origin.sequence).rev().take(slots).enumerate() {
+            let Some(stored) = record::get::<ProposalRecord>(context.tables, &slot_key(origin.member, first))? else { continue };
+            let present = (stored.incarnation, stored.sequence);
+            if present == (origin.incarnation, first)
+                && let Some(outcome) = stored.outcome.into_iter().chain(stored.following).nth(offset)
+            {
+                return Ok(Lookup::Applied(outcome));
+            }
+            newest = newest.max(Some(present));
+        }
+        match newest {
+            None => first_of_slot(context.tables, &context.meta, origin),
+            Some(newest) if newest < position(origin) => Ok(Lookup::Fresh),
+            Some(_) => Ok(Lookup::Refused(Refusal::new(Class::Broken, "outcome-forgotten", context.render(&Message::OutcomeEvicted)))),
+        }
     }
-    let Some(stored) = record::get::<ProposalRecord>(view, &slot_key(origin.member, origin.sequence))? else {
-        return first_of_slot(view, meta, origin);
-    };
-    let asked = position(origin);
-    let present = (stored.incarnation, stored.sequence);
-    Ok(match stored.outcome {
-        Some(outcome) if asked == present => Lookup::Applied(outcome),
-        _ if asked > present => Lookup::Fresh,
-        _ => Lookup::Refused(Refusal::new(Class::Broken, "outcome-forgotten", Message::OutcomeEvicted.render(meta))),
-    })
+
+    pub(crate) fn store(&mut self, context: &mut Context<'_>, origin: &Origin, outcome: Outcome) -> Result<(), Fault> {
+        let Context { tables, meta, .. } = context;
+        if meta.latest.is_empty() {
+            // No current member has proposed anything, or the state predates this field.
+            meta.latest = latest(*tables)?;
+        }
+        let known = meta.latest.binary_search_by_key(&origin.member, |latest| latest.member);
+        let at = known.unwrap_or_else(|between| {
+            meta.latest.insert(between, origin.clone());
+            between
+        });
+        if let Some(latest) = meta.latest.get_mut(at).filter(|latest| position(latest) < position(origin)) {
+            latest.clone_from(origin);
+        }
+        if let Some(run) = self.run.as_mut().filter(|run| run.is_followed_by(origin)) {
+            run.following.push(outcome);
+            return Ok(());
+        }
+        self.flush(*tables);
+        let Origin { member, incarnation, sequence } = *origin;
+        self.run = Some(ProposalRecord { member, incarnation, sequence, outcome: Some(outcome), following: Vec::new() });
+        Ok(())
+    }
+
+    pub(crate) fn flush(&mut self, tables: &mut dyn Tables) {
+        if let Some(run) = self.run.take() {
+            record::overwrite(tables, &run);
+        }
+    }
 }
 
 /// An empty slot means a new proposal, unless the member was removed: that clears its slots, so a late retry could be applied twice.
@@ -98,31 +166,11 @@ fn first_of_slot(view: &(impl View + ?Sized), meta: &Meta, origin: &Origin) -> R
     Ok(Lookup::Fresh)
 }
 
-/// Stores an outcome and returns it.
-pub(crate) fn store(tables: &mut (impl Tables + ?Sized), meta: &mut Meta, origin: &Origin, outcome: Outcome) -> Result<Outcome, Fault> {
-    if meta.latest.is_empty() {
-        // No current member has proposed anything, or the state predates this field.
-        meta.latest = latest(tables)?;
-    }
-    let known = meta.latest.binary_search_by_key(&origin.member, |latest| latest.member);
-    let at = known.unwrap_or_else(|between| {
-        meta.latest.insert(between, origin.clone());
-        between
-    });
-    if let Some(latest) = meta.latest.get_mut(at).filter(|latest| position(latest) < position(origin)) {
-        latest.clone_from(origin);
-    }
-    let stored =
-        ProposalRecord { member: origin.member, incarnation: origin.incarnation, sequence: origin.sequence, outcome: Some(outcome) };
-    tables.put(full_key(table::ORIGIN, &slot_key(origin.member, origin.sequence)), stored.encode_to_vec());
-    Ok(stored.outcome.unwrap_or_default())
-}
-
 /// Computes the latest proposal of each member from the window, ordered by member.
 pub(crate) fn latest(view: &(impl View + ?Sized)) -> Result<Vec<Origin>, Fault> {
     let mut all: BTreeMap<u64, Origin> = BTreeMap::new();
     record::each(view, &mut |stored: ProposalRecord| {
-        let origin = Origin { member: stored.member, incarnation: stored.incarnation, sequence: stored.sequence };
+        let origin = stored.last();
         let latest = all.entry(stored.member).or_insert_with(|| origin.clone());
         if position(latest) < position(&origin) {
             *latest = origin;

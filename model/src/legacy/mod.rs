@@ -3,6 +3,7 @@
 //! Members of different releases must produce the same bytes until the cluster version is raised, so this code is frozen, including its
 //! messages and its known faults. The golden logs in `tests/compat` check it.
 
+pub(crate) mod key;
 pub(crate) mod message;
 pub(crate) mod nodegroup;
 pub(crate) mod resize;

@@ -41,14 +41,18 @@ pub(crate) struct Counter {
 impl Record for Counter {
     const TABLE: u8 = table::META;
     fn key(&self) -> Vec<u8> {
-        [&[PREFIX], self.resource.to_be_bytes().as_slice(), self.project_id.as_bytes()].concat()
+        key(self.resource, &self.project_id)
     }
+}
+
+fn key(resource: u32, project: &str) -> Vec<u8> {
+    record::joined([&[PREFIX], &resource.to_be_bytes(), project.as_bytes()])
 }
 
 impl Counter {
     fn read(view: &(impl View + ?Sized), resource: Resource, project: &str) -> Result<Self, Fault> {
-        let empty = Self { resource: resource as u32, project_id: project.to_owned(), count: 0 };
-        Ok(record::get(view, &empty.key())?.unwrap_or(empty))
+        let empty = || Self { resource: resource as u32, project_id: project.to_owned(), count: 0 };
+        Ok(record::get(view, &key(resource as u32, project))?.unwrap_or_else(empty))
     }
 }
 
@@ -65,7 +69,7 @@ pub(crate) fn charge(context: &mut Context<'_>, resource: Resource, project: &st
         return refuse(Class::OverQuota, "quota-exceeded", message);
     }
     counter.count = counter.count.saturating_add(1);
-    record::replace(context.tables, None, &counter);
+    record::overwrite(context.tables, &counter);
     Ok(())
 }
 

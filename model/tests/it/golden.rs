@@ -7,7 +7,7 @@ use std::{cell::RefCell, fs::File, io::Write as _, path::Path, process};
 
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use model::{Command, Entry, Fault, KeyRange, MemoryTables, Proposal, Tables, View, Visit, apply, command::RaiseVersion, version};
+use model::{Command, Entry, Fault, KeyRange, MemoryTables, Proposal, Tables, View, Visit, apply_all, command::RaiseVersion, version};
 use prost::Message;
 use sha2::{Digest, Sha256};
 
@@ -26,8 +26,9 @@ fn hash(parts: [&[u8]; 2]) -> u64 {
 impl Replica {
     /// Applies an entry and returns a digest of its outcome and of the whole state after it.
     fn apply(&mut self, entry: &Entry<'_>) -> Result<String, Fault> {
-        let outcome = apply(self, entry)?.outcome;
-        Ok(format!("{:016x}", hash([&self.checksum.to_be_bytes(), &outcome.encode_to_vec()])))
+        let mut outcomes = Vec::new();
+        apply_all(self, entry, &mut |_, applied| outcomes.extend(applied.outcome.encode_to_vec()))?;
+        Ok(format!("{:016x}", hash([&self.checksum.to_be_bytes(), &outcomes])))
     }
 }
 

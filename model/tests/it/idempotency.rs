@@ -1,14 +1,23 @@
 //! Retries: by the same origin, under the same key.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use model::{
-    Class, Command, ORIGIN_WINDOW, Origin, Outcome, Proposal,
+    Class, Command, Done, Entry, ORIGIN_WINDOW, Origin, Outcome, Proposal, bundle,
     command::*,
-    idempotency::key::{CAP, PORTION, TTL_MS},
+    idempotency::{
+        IdempotencyRecord, ORIGIN_SPAN,
+        key::{CAP, TTL_MS},
+    },
     meta::Meta,
+    operation::query::expire_due,
     outcome::Answer,
     record,
+    tables::table,
     template::TemplateSpec,
 };
+use proptest::{collection::vec, prelude::*, test_runner::RngSeed};
+use prost::Message as _;
 
 use crate::world::{World, actor, id, objects, proposal};
 
@@ -120,38 +129,87 @@ fn retryable_response_is_not_stored() {
     assert_eq!(class(&world.keyed("k", b"d", delete(1))), None);
 }
 
-#[test]
-fn key_expires_after_its_ttl() {
-    let mut world = World::new();
-    world.keyed("k", b"d", create(1));
-    world.wait(TTL_MS / 2);
-    world.keyed("l", b"d", create(2));
-    assert_eq!(world.done(Command::Expire(Expire { limit: 9 })).number, 0);
-    world.wait(TTL_MS / 2);
-    assert_eq!(world.done(Command::Expire(Expire { limit: 9 })).number, 1);
-    assert_eq!(class(&world.keyed("k", b"e", create(3))), None);
-    world.wait(TTL_MS / 2);
-    assert_eq!(class(&world.keyed("l", b"e", create(4))), None, "also before an expiry came by");
+fn keyed(key: u64, digest: u8) -> Proposal {
+    let key = IdempotencyKey { key: format!("k{key}"), digest: vec![digest] };
+    Proposal { key: Some(key), ..proposal(actor("p1"), Command::Expire(Expire { limit: 0 })) }
+}
+
+fn assert_sound(world: &World) {
     assert_eq!(model::check::check(&world.tables).unwrap(), Vec::<String>::new());
 }
 
 #[test]
 fn a_projects_keys_have_a_cap() {
-    let mut world = World::new();
-    let expire = Command::Expire(Expire { limit: 0 });
-    let mut digest = 0_u64;
-    let mut tables = std::mem::take(&mut world.tables);
-    // In place: cloning a state of ten thousand keys at every step would take long.
-    for number in 0..CAP + PORTION + 1 {
-        digest += 1;
-        let key = IdempotencyKey { key: format!("k{number}"), digest: digest.to_be_bytes().to_vec() };
-        let proposal = Proposal { key: Some(key), ..proposal(actor("p1"), expire.clone()) };
-        let payload = prost::Message::encode_to_vec(&proposal);
-        model::apply(&mut tables, &model::Entry { index: number + 1, term: 1, at_ms: number, payload: &payload }).unwrap();
+    for (version, sent, kept) in [(16, CAP + 257, CAP), (model::VERSION, CAP + 33, CAP + 1)] {
+        let mut world = World::at_version(version);
+        (0..sent).for_each(|number| world.propose_in_bulk(&keyed(number, 0)));
+        let keys = record::all::<IdempotencyRecord>(&world.tables).unwrap();
+        assert_eq!(BTreeSet::from_iter(keys.iter().map(|held| held.key[1..].parse().unwrap())), BTreeSet::from_iter(sent - kept..sent));
+        assert_sound(&world);
     }
-    let kept: Vec<model::idempotency::IdempotencyRecord> = record::all(&tables).unwrap();
-    assert_eq!(u64::try_from(kept.len()), Ok(CAP));
-    let oldest = kept.iter().map(|held| held.expires_ms).min();
-    assert_eq!(oldest, Some(TTL_MS + PORTION + 1), "the oldest went");
-    assert_eq!(model::check::check(&tables).unwrap(), Vec::<String>::new());
+}
+
+#[test]
+fn a_bundle_needs_its_cluster_version_and_all_its_bytes() {
+    let one = from(1, 1, 1, create(1)).encode_to_vec();
+    let pack = |count| bundle::pack(std::iter::repeat_n(one.as_slice(), count));
+    let apply = |version, payload: &[u8]| {
+        model::apply_all(&mut World::at_version(version).tables, &Entry { index: 1, term: 1, at_ms: 1, payload }, &mut |_, _| ())
+    };
+    let payload = pack(2);
+    assert_eq!(Proposal::decode(payload.as_slice()), Ok(Proposal { min_version: 17, ..Proposal::default() }), "an earlier release's view");
+    assert!(apply(17, &payload).is_ok() && apply(16, &payload).is_err() && apply(17, &pack(bundle::PROPOSALS_MAX + 1)).is_err());
+    assert!((0..payload.len()).all(|length| apply(17, &payload[..length]).is_err()));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 24, rng_seed: RngSeed::Fixed(71), ..ProptestConfig::default() })]
+
+    /// Whenever the cluster version is raised, and whenever expired keys are deleted.
+    #[test]
+    fn a_key_replays_for_exactly_its_ttl(raise in 0..60_usize, script in vec((0..60_u64, 0..2_u8, 0..TTL_MS / 25, 0..200_u32), 150)) {
+        let (mut world, mut first) = (World::at_version(16), BTreeMap::<u64, (u64, u64, u8)>::new());
+        for (step, (key, digest, pause, limit)) in script.into_iter().enumerate() {
+            if step == raise {
+                world.done(Command::RaiseVersion(RaiseVersion { version: model::VERSION }));
+            }
+            if limit < 20 {
+                world.done(Command::Expire(Expire { limit }));
+            }
+            world.wait(pause);
+            let outcome = world.propose(&keyed(key, digest)).outcome;
+            first.retain(|_, (at_ms, ..)| *at_ms + TTL_MS > world.at_ms);
+            let (_, index, first_digest) = *first.entry(key).or_insert((world.at_ms, world.index, digest));
+            let expected = if digest == first_digest { (None, index) } else { (Some(Class::KeyReused), world.index) };
+            prop_assert_eq!((class(&outcome), outcome.index), expected);
+        }
+        world.wait(TTL_MS);
+        for _ in 0..20 {
+            if expire_due(&world.tables, world.at_ms).unwrap() {
+                prop_assert!(world.done(Command::Expire(Expire { limit: 9 })).number <= 9 + 9 + 16, "the limit of each format, and one page");
+            }
+        }
+        prop_assert!(world.tables.rows().keys().all(|key| matches!(key[..], [table::META, b'.'] | [table::ORIGIN | table::EVENT, ..])));
+    }
+
+    /// Runs of sequences overlap, come in any order, and wrap around the window.
+    #[test]
+    fn a_bundled_proposal_is_applied_at_most_once(script in vec(vec((0..2_u64, 0..100_u64, 1..33_u64), 1..3), 24)) {
+        let (mut world, mut first, mut newest) = (World::new(), BTreeMap::new(), 0);
+        for (step, runs) in (0..).zip(script) {
+            let run = |(lap, start, length)| (0..length).map(move |offset| (1 + lap * (step / 8)) * ORIGIN_WINDOW - 50 + start + offset);
+            let sequences = Vec::from_iter(runs.into_iter().flat_map(run).take(bundle::PROPOSALS_MAX));
+            let proposals = Vec::from_iter(sequences.iter().map(|sequence| from(1, 1, *sequence, create((*sequence).into()))));
+            for (sequence, applied) in sequences.into_iter().zip(world.bundle(&proposals)) {
+                newest = newest.max(sequence);
+                if applied.indeterminate {
+                    prop_assert!(newest - sequence >= ORIGIN_SPAN && applied.changes.is_empty());
+                    continue;
+                }
+                let done = Done { object: u128::from(sequence).to_be_bytes().into(), revision: world.index, ..Done::default() };
+                prop_assert_eq!(&applied.outcome, &*first.entry(sequence).or_insert(Outcome::done(world.index, done)));
+            }
+        }
+        assert_sound(&world);
+    }
 }

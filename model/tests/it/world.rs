@@ -111,6 +111,22 @@ impl World {
         (self.index, self.at_ms) = (entry.index, entry.at_ms);
     }
 
+    /// Applies proposals as one entry, in place.
+    pub(crate) fn bundle(&mut self, proposals: &[Proposal]) -> Vec<Applied> {
+        (self.index, self.at_ms) = (self.index + 1, self.at_ms + 1);
+        let encoded = Vec::from_iter(proposals.iter().map(Proposal::encode_to_vec));
+        let payload = model::bundle::pack(encoded.iter().map(Vec::as_slice));
+        let (entry, mut all) = (Entry { index: self.index, term: 1, at_ms: self.at_ms, payload: &payload }, Vec::new());
+        crate::golden::record(&entry);
+        model::apply_all(&mut self.tables, &entry, &mut |proposal, applied| {
+            assert_eq!(proposal, encoded[all.len()]);
+            all.push(applied);
+        })
+        .unwrap();
+        assert_eq!(all.len(), proposals.len());
+        all
+    }
+
     pub(crate) fn propose(&mut self, proposal: &Proposal) -> Applied {
         self.payload(&proposal.encode_to_vec()).unwrap()
     }
@@ -274,8 +290,8 @@ pub(crate) fn container_create(cluster: ClusterId, number: u128) -> Command {
 pub(crate) fn objects(tables: &MemoryTables) -> Vec<(Vec<u8>, Bytes)> {
     use model::tables::table;
     let bookkeeping = |key: &[u8]| match key {
-        [table::META | table::ORIGIN | table::IDEMPOTENCY, ..] => true,
-        [table::INDEX, index, ..] => matches!(*index, 20 | 21),
+        [table::META | table::ORIGIN | table::IDEMPOTENCY | table::KEY_PAGE | table::KEY_QUEUE, ..] => true,
+        [table::INDEX, index, ..] => matches!(*index, 20 | 21 | 241),
         _ => false,
     };
     tables.rows().iter().filter(|(key, _)| !bookkeeping(key)).map(|(key, value)| (key.clone(), value.clone())).collect()

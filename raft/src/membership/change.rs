@@ -16,11 +16,11 @@ use crate::{
     Error, Write,
     addresses::{Addresses, Node},
     member_core::MemberCore,
+    store::position::raise_vote,
     transport::{
         Destination, Purpose, method,
         wire::{self, ChangeKind, ChangeRequest, ChangeResponse, ChangeResult},
     },
-    store::position::raise_vote,
     types::{LeaderId, StoredMembership, Types},
 };
 

@@ -1,10 +1,10 @@
 //! Log compaction: triggers snapshots and purges.
 //!
-//! openraft's policy is disabled, because it may purge entries that are queued for apply, and then cannot apply them. Here a purge follows
+//! openraft's policy is disabled, because it knows neither the size of an entry, nor a full disk, nor secrets to erase. Here a purge follows
 //! a flushed snapshot and never passes the applied index. It keeps a margin for lagging followers, and is done in large steps because each
 //! one causes work for the log's engine.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{MissedTickBehavior, interval};
@@ -55,10 +55,16 @@ pub(crate) async fn compact(core: &MemberCore, force: bool) -> Result<(), Error>
 
 pub(super) async fn purge(core: &MemberCore, force: bool, keep: u64) -> Result<(), Error> {
     let shared = &core.shared;
-    let step = shared.settings.purge_step;
     let applied = shared.read.progress.applied();
     let before = index_of(core.raft.data_metrics().borrow_watched().snapshot.as_ref());
-    if applied >= before.saturating_add(if force { 1 } else { step }) {
+    // The settings bound the log's size, so a bundle counts as its proposals.
+    let (entries, bundled) = (applied.saturating_sub(before).max(1), shared.store.bundled.load(Ordering::Relaxed));
+    let in_entries = |proposals: u64| if bundled == 0 { proposals } else { proposals.saturating_mul(entries).div_ceil(entries + bundled) };
+    let is_due = applied >= before.saturating_add(if force { 1 } else { in_entries(shared.settings.purge_step) });
+    // A few entries say little about the size of those before them.
+    let [step, keep] = [shared.settings.purge_step, keep].map(|proposals| if is_due && !force { in_entries(proposals) } else { proposals });
+    if is_due {
+        shared.store.bundled.store(0, Ordering::Relaxed);
         // Building flushes the state, which can be slow. The timeout keeps a hung disk from blocking this task forever.
         let built = tokio::time::timeout(shared.settings.snapshot_timeout, snapshot(core, applied));
         built.await.map_err(|_| Error::Timeout)??;

@@ -24,6 +24,8 @@ pub(crate) struct StoreState {
     pub(crate) changes: broadcast::Sender<Arc<Committed>>,
     /// The log index of the newest snapshot that was built or installed here.
     pub(crate) snapshot_index: AtomicU64,
+    /// The proposals beyond the first of each entry that were applied since the last compaction.
+    pub(crate) bundled: AtomicU64,
 }
 
 impl StoreState {
@@ -40,6 +42,7 @@ impl StoreState {
             checkpoints: Checkpoints::default(),
             changes: broadcast::Sender::new(settings.changes_capacity),
             snapshot_index: AtomicU64::new(0),
+            bundled: AtomicU64::new(0),
         }
     }
 

@@ -12,6 +12,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
+use model::Origin;
 use openraft::{
     OptionalSend, RaftSnapshotBuilder,
     storage::{ApplyResponder, EntryResponder, RaftStateMachine},
@@ -28,7 +29,7 @@ use crate::{
     write::incarnation,
 };
 
-/// Entries in one transaction.
+/// Proposals in one transaction.
 const BATCH: usize = 1_024;
 /// Bytes of changes after which a transaction is ended.
 const BATCH_BYTES: usize = 8 << 20;
@@ -69,6 +70,8 @@ struct Batch {
     committed: Vec<Committed>,
     responders: Vec<ApplyResponder<Types>>,
     entries: usize,
+    /// The proposals beyond the first of each entry.
+    bundled: usize,
 }
 
 impl StateMachine {
@@ -96,6 +99,7 @@ impl StateMachine {
             committed: Vec::new(),
             responders: Vec::new(),
             entries: 0,
+            bundled: 0,
         }
     }
 
@@ -126,32 +130,41 @@ impl StateMachine {
         let index = log_id.index;
         let term = log_id.leader_id.term;
         let entry = model::Entry { index, term, at_ms, payload: &command.payload };
-        let (shared, origin) = (&self.shared, command.origin);
-        let own = origin.member == shared.identity.member.0 && origin.incarnation >= shared.incarnation();
-        if own && (origin.incarnation > shared.incarnation() || !shared.write.pending.issued(origin.sequence, &command.payload)) {
-            return Err(io::Error::other(incarnation::reused(shared, origin.incarnation)));
+        let (shared, mut reused, mut proposals) = (&self.shared, None, 0);
+        let Batch { transaction, outcomes, committed, .. } = batch;
+        let mut changes = Vec::new();
+        let result = model::apply_all(transaction, &entry, &mut |payload, mut applied| {
+            proposals += 1;
+            changes.append(&mut applied.changes);
+            let is_own = |origin: &Origin| origin.member == shared.identity.member.0 && origin.incarnation >= shared.incarnation();
+            let Some(origin) = applied.origin.take().filter(is_own) else { return };
+            if origin.incarnation > shared.incarnation() || !shared.write.pending.issued(origin.sequence, payload) {
+                reused = reused.max(Some(origin.incarnation));
+            }
+            outcomes.push((origin.sequence, Written::from_apply(index, applied)));
+        });
+        if let Some(number) = reused {
+            return Err(io::Error::other(incarnation::reused(shared, number)));
         }
-        let applied = model::apply(&mut batch.transaction, &entry).map_err(|fault| {
-            self.shared.fatal.set(format!("entry {index} cannot be applied: {fault}"));
+        result.map_err(|fault| {
+            shared.fatal.set(format!("entry {index} cannot be applied: {fault}"));
             io::Error::other(fault)
         })?;
-        if own {
-            batch.outcomes.push((origin.sequence, Written::from_apply(index, applied.outcome, applied.indeterminate)));
-        }
-        match batch.committed.last_mut().filter(|last| last.changes.len() < NOTIFICATION_CHANGES) {
-            _ if applied.changes.is_empty() => {}
+        match committed.last_mut().filter(|last| last.changes.len() < NOTIFICATION_CHANGES) {
+            _ if changes.is_empty() => {}
             Some(last) => {
                 last.index = index;
-                last.changes.extend(applied.changes);
+                last.changes.extend(changes);
             }
-            None => batch.committed.push(Committed { index, changes: applied.changes, everything: false }),
+            None => committed.push(Committed { index, changes, everything: false }),
         }
+        batch.bundled += proposals - 1;
         Ok(())
     }
 
     /// Commits the transaction and notifies the waiters.
     fn commit(&mut self, batch: Batch) -> io::Result<()> {
-        let Batch { transaction, applied, membership, leader_changes, outcomes, committed, responders, entries } = batch;
+        let Batch { transaction, applied, membership, leader_changes, outcomes, committed, responders, entries, bundled } = batch;
         let Some(log_id) = applied.log_id else { return Ok(()) };
         let shared = &self.shared;
         let membership = self.membership_mark(membership, leader_changes)?;
@@ -163,6 +176,7 @@ impl StateMachine {
         self.applied = applied;
         shared.write.clock.observe(applied.at_ms, log_id.term);
         shared.counters.applied(entries);
+        shared.store.bundled.fetch_add(bundled as u64, Ordering::Relaxed);
         shared.read.progress.advance(log_id.index);
         shared.write.pending.applied_all(outcomes);
         for change in committed {
@@ -211,7 +225,7 @@ impl StateMachine {
             self.apply_entry(&mut batch, entry)?;
             let checkpoint = period(&batch) != before;
             batch.responders.extend(responder);
-            if checkpoint || batch.entries >= BATCH || batch.transaction.size() >= BATCH_BYTES {
+            if checkpoint || batch.entries + batch.bundled >= BATCH || batch.transaction.size() >= BATCH_BYTES {
                 let full = std::mem::replace(&mut batch, self.begin());
                 self.commit(full)?;
                 if checkpoint {

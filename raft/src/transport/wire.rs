@@ -267,7 +267,9 @@ impl From<AppendResult> for AppendResponse {
     fn from(result: AppendResult) -> Self {
         match result {
             Ok(matched) => Self { result: Appended::Success.into(), log_id: matched.map(Into::into), ..Self::default() },
-            Err(AppendError::Conflict { log_id: at, hint: _ }) => Self { result: Appended::Conflict.into(), log_id: Some(at.into()), ..Self::default() },
+            Err(AppendError::Conflict { log_id: at, hint: _ }) => {
+                Self { result: Appended::Conflict.into(), log_id: Some(at.into()), ..Self::default() }
+            }
             Err(AppendError::HigherVote(vote)) => Self { result: Appended::HigherVote.into(), vote: Some(vote.into()), ..Self::default() },
         }
     }
@@ -385,6 +387,9 @@ pub(crate) struct ForwardCommand {
     pub(crate) sequence: u64,
     #[prost(bytes = "bytes", tag = "2")]
     pub(crate) payload: Bytes,
+    /// Empty from earlier releases.
+    #[prost(message, required, tag = "3")]
+    pub(crate) footprint: crate::write::bundler::Footprint,
 }
 
 /// The forwarded commands that did *not* reach the log. Tag 2 is reserved.

@@ -12,6 +12,7 @@ use std::{
 };
 
 use futures::future::OptionFuture;
+use model::{bundle, version::Gate};
 use tokio::{
     sync::{mpsc, oneshot},
     time::{Instant, sleep_until},
@@ -20,8 +21,8 @@ use tokio::{
 use crate::{
     Settings,
     member_core::MemberCore,
-    types::{Command, ProposalResponder, Proposer, Rejection},
-    write::proposer::Proposal,
+    types::{Command, Origin, ProposalResponder},
+    write::{bundler, proposer::Proposal},
 };
 
 /// The most proposals that are taken from the queue at once.
@@ -46,11 +47,19 @@ pub(crate) fn run(core: Arc<MemberCore>) -> impl Future<Output = ()> {
     let receiver = core.shared.write.queue.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
     async move {
         let Some(mut batcher) = receiver.map(|receiver| Batcher::new(receiver, &core.shared.settings)) else { return };
+        let mut may_bundle = false;
         while let Some((batch, round)) = batcher.next().await {
-            let at_ms = core.shared.write.clock.now_ms();
-            for mut proposal in batch {
-                let command = Command { at_ms, origin: proposal.origin, payload: std::mem::take(&mut proposal.payload) };
-                let responder = ProposalResponder::new(Arc::new(Appended { proposal, _round: round.clone() }), command.origin.sequence);
+            may_bundle = may_bundle || (batch.len() > 1 && knows_bundles(&core));
+            let (at_ms, mut rest) = (core.shared.write.clock.now_ms(), batch.into_iter());
+            while rest.len() > 0 {
+                let footprints = rest.as_slice().iter().map(|proposal| (proposal.footprint, proposal.payload.len()));
+                let count = if may_bundle { bundler::next_entry(footprints) } else { 1 };
+                let mut proposals = Vec::from_iter(rest.by_ref().take(count));
+                let (command, round) = (take_command(at_ms, &mut proposals), round.clone());
+                let responder = ProposalResponder::new(move |rejection| {
+                    proposals.iter().for_each(|proposal| proposal.proposer.completed(proposal.origin.sequence, rejection));
+                    drop(round);
+                });
                 if core.raft.client_write_ff(command, Some(responder)).await.is_err() {
                     // Raft has stopped; the task that watches it stops the member.
                     return;
@@ -60,16 +69,19 @@ pub(crate) fn run(core: Arc<MemberCore>) -> impl Future<Output = ()> {
     }
 }
 
-/// A proposal until Raft has applied or rejected it.
-struct Appended {
-    proposal: Proposal,
-    _round: RoundGuard,
+/// Whether the applied state allows bundles. Any new entry follows that state in the log, and the cluster version is never lowered.
+fn knows_bundles(core: &MemberCore) -> bool {
+    let version = core.shared.store.state.view().ok().and_then(|view| model::meta::cluster_version(&*view).ok());
+    version.is_some_and(|version| Gate::Bundles.is_open(version))
 }
 
-impl Proposer for Appended {
-    fn completed(&self, sequence: u64, rejection: Option<Rejection>) {
-        self.proposal.proposer.completed(sequence, rejection);
+/// Moves the proposals' payloads into one entry.
+fn take_command(at_ms: u64, proposals: &mut [Proposal]) -> Command {
+    if let [only] = proposals {
+        return Command { at_ms, origin: only.origin, payload: std::mem::take(&mut only.payload) };
     }
+    let payloads = Vec::from_iter(proposals.iter_mut().map(|proposal| std::mem::take(&mut proposal.payload)));
+    Command { at_ms, origin: Origin::default(), payload: bundle::pack(payloads.iter().map(|payload| &**payload)).into() }
 }
 
 /// A round ends when the last clone is dropped.

@@ -191,7 +191,10 @@ impl Dispatcher {
             if commands.is_empty() {
                 return;
             }
-            let commands = commands.into_iter().map(|write| ForwardCommand { sequence: write.sequence, payload: write.payload }).collect();
+            let commands = commands
+                .into_iter()
+                .map(|write| ForwardCommand { sequence: write.sequence, payload: write.payload, footprint: write.footprint })
+                .collect();
             drop(permit.send(wire::encode(&ForwardRequest { incarnation: self.shared().incarnation(), commands })));
             model::fault_point!("raft::forward::sent", self.broken("it was cut"));
         }

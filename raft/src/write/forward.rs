@@ -100,7 +100,7 @@ async fn receive(core: &Arc<MemberCore>, from: MemberId, mut messages: Streaming
         let commands = commands
             .into_iter()
             // A slice would pin the connection's whole read buffer as long as the entry is kept.
-            .map(|command| Outgoing { sequence: command.sequence, payload: Bytes::copy_from_slice(&command.payload) })
+            .map(|command| Outgoing { sequence: command.sequence, payload: Bytes::copy_from_slice(&command.payload), footprint: command.footprint })
             .collect();
         let author = Author { member: from.0, incarnation };
         proposer::propose(core, author, commands, &proposer).map_err(|error| Status::unavailable(error.to_string()))?;

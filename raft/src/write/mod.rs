@@ -1,9 +1,11 @@
 //! The write path, from [`Handle::write`](crate::Handle::write) to the leader's log.
 //!
 //! A write enters [`pending`]. The [`dispatcher`] sends it to the local [`proposer`], or to the leader's through [`forward`]. The
-//! [`batcher`] appends it to the log. The state machine completes it when this member applies its entry.
+//! [`batcher`] appends it to the log, in an entry that the [`bundler`] may share with others. The state machine completes it when this
+//! member applies that entry.
 
 pub(crate) mod batcher;
+pub(crate) mod bundler;
 pub(crate) mod clock;
 pub(crate) mod dispatcher;
 pub(crate) mod forward;
@@ -15,8 +17,7 @@ pub(crate) mod request;
 pub(crate) mod state;
 
 use bytes::Bytes;
-use model::{Origin as ModelOrigin, Proposal};
-use prost::Message;
+use model::{Origin as ModelOrigin, Proposal, record};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
@@ -24,11 +25,21 @@ use crate::{
     member_core::MemberCore,
     shared::Shared,
     store::space,
-    write::pending::{OutcomeReceiver, cap_deadline},
+    write::{
+        bundler::Footprint,
+        pending::{OutcomeReceiver, cap_deadline},
+    },
 };
 
 impl MemberCore {
-    pub(crate) async fn write(&self, write: Write, deadline: Instant) -> Result<Written, Error> {
+    /// Encodes the command at once, so that the future does not hold it.
+    pub(crate) fn write(&self, write: Write, deadline: Instant) -> impl Future<Output = Result<Written, Error>> {
+        let encoded = self.encode(write);
+        async move { self.submit(encoded?, deadline).await }
+    }
+
+    /// Returns the proposal without its origin.
+    fn encode(&self, write: Write) -> Result<(Vec<u8>, Footprint), Error> {
         let shared = &self.shared;
         self.ensure_running()?;
         let Write { command, actor, key } = write;
@@ -36,7 +47,8 @@ impl MemberCore {
             let reason = "a member's disk is nearly full; reads and deletes work, and other changes will once there is space again";
             return Err(Error::NotNow(reason.to_owned()));
         }
-        let mut proposal = Proposal {
+        let footprint = Footprint::of(&command, key.as_ref());
+        let proposal = Proposal {
             origin: None,
             actor,
             key,
@@ -44,16 +56,20 @@ impl MemberCore {
             min_version: model::version::needed(&command),
             command: Some(command),
         };
-        let identity = shared.identity;
-        let limit = shared.settings.max_command_bytes;
-        let size = proposal.encoded_len();
-        if size > limit {
-            return Err(Error::TooLarge { size, limit });
+        let (encoded, limit) = (record::encode(&proposal), shared.settings.max_command_bytes);
+        if encoded.len() > limit {
+            return Err(Error::TooLarge { size: encoded.len(), limit });
         }
+        Ok((encoded, footprint))
+    }
+
+    async fn submit(&self, (encoded, footprint): (Vec<u8>, Footprint), deadline: Instant) -> Result<Written, Error> {
+        let shared = &self.shared;
         incarnation::verify(self, deadline).await?;
-        let (sequence, response) = shared.write.pending.accept(|sequence| {
-            proposal.origin = Some(ModelOrigin { member: identity.member.0, incarnation: shared.incarnation(), sequence });
-            Ok(Bytes::from(proposal.encode_to_vec()))
+        let (sequence, response) = shared.write.pending.accept(footprint, |sequence| {
+            let origin = Some(ModelOrigin { member: shared.identity.member.0, incarnation: shared.incarnation(), sequence });
+            // Concatenated protobuf messages decode as one.
+            Ok(Bytes::from([record::encode(&Proposal { origin, ..Proposal::default() }), encoded].concat()))
         })?;
         // A cancelled write must not be resent forever.
         let guard = ForgetOnDrop { shared, sequence };

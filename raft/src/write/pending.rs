@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use tokio::{sync::oneshot, time::Instant};
 
-use crate::{Error, Written};
+use crate::{Error, Written, write::bundler::Footprint};
 
 /// Receives the outcome of a write.
 pub(crate) type OutcomeReceiver = oneshot::Receiver<Result<Written, Error>>;
@@ -20,6 +20,7 @@ pub(crate) type OutcomeReceiver = oneshot::Receiver<Result<Written, Error>>;
 #[derive(Debug)]
 struct Slot {
     payload: Bytes,
+    footprint: Footprint,
     response: oneshot::Sender<Result<Written, Error>>,
     /// Sent over any link so far, so it may be in the log.
     ever_sent: bool,
@@ -62,6 +63,7 @@ pub(crate) struct Pending {
 pub(crate) struct Outgoing {
     pub(crate) sequence: u64,
     pub(crate) payload: Bytes,
+    pub(crate) footprint: Footprint,
 }
 
 impl Pending {
@@ -75,7 +77,11 @@ impl Pending {
     }
 
     /// Adds a write, unless a bound is reached. `encode` receives its sequence number.
-    pub(crate) fn accept(&self, encode: impl FnOnce(u64) -> Result<Bytes, Error>) -> Result<(u64, OutcomeReceiver), Error> {
+    pub(crate) fn accept(
+        &self,
+        footprint: Footprint,
+        encode: impl FnOnce(u64) -> Result<Bytes, Error>,
+    ) -> Result<(u64, OutcomeReceiver), Error> {
         let mut table = self.table();
         if table.taken >= self.bounds.writes || table.bytes >= self.bounds.bytes || table.slots.len() >= self.bounds.span {
             return Err(Error::Overloaded { retry_after: std::time::Duration::from_millis(100) });
@@ -85,12 +91,12 @@ impl Pending {
         let (response, receiver) = oneshot::channel();
         table.taken += 1;
         table.bytes += payload.len();
-        table.slots.push_back(Some(Slot { payload, response, ever_sent: false, sent: false }));
+        table.slots.push_back(Some(Slot { payload, footprint, response, ever_sent: false, sent: false }));
         Ok((sequence, receiver))
     }
 
     /// Returns whether this incarnation can have made the proposal. An abandoned write cannot be compared, and does no harm.
-    pub(crate) fn issued(&self, sequence: u64, payload: &Bytes) -> bool {
+    pub(crate) fn issued(&self, sequence: u64, payload: &[u8]) -> bool {
         let mut table = self.table();
         sequence < table.first + table.slots.len() as u64 && table.slot(sequence).is_none_or(|slot| slot.payload == *payload)
     }
@@ -167,7 +173,7 @@ impl Pending {
                 slot.sent = true;
                 slot.ever_sent = true;
                 size += slot.payload.len();
-                taken.push(Outgoing { sequence, payload: slot.payload.clone() });
+                taken.push(Outgoing { sequence, payload: slot.payload.clone(), footprint: slot.footprint });
             }
         }
         taken
@@ -240,7 +246,7 @@ mod tests {
     }
 
     fn accept(pending: &Pending) -> (u64, OutcomeReceiver) {
-        pending.accept(|sequence| Ok(Bytes::from(vec![7; usize::try_from(sequence).unwrap()]))).unwrap()
+        pending.accept(Footprint::default(), |sequence| Ok(Bytes::from(vec![7; usize::try_from(sequence).unwrap()]))).unwrap()
     }
 
     fn sequences(outgoing: &[Outgoing]) -> Vec<u64> {
@@ -256,7 +262,7 @@ mod tests {
         assert!(pending.take_unsent(10, 1_000).is_empty());
         pending.rejected(two);
         assert_eq!(sequences(&pending.take_unsent(10, 1_000)), [two]);
-        pending.applied(one, Ok(Written { index: 9, outcome: Outcome::default() }));
+        pending.applied(one, Ok(Written { index: 9, outcome: Outcome::default(), wall_ms: 0 }));
         assert_eq!(first.await.unwrap().unwrap().index, 9);
         assert_eq!(pending.relink(), 1);
         assert_eq!(sequences(&pending.take_unsent(10, 1_000)), [two]);
@@ -290,7 +296,7 @@ mod tests {
         let pending = table(2);
         let (one, _a) = accept(&pending);
         let (_, _b) = accept(&pending);
-        assert!(matches!(pending.accept(|_| Ok(Bytes::new())), Err(Error::Overloaded { .. })));
+        assert!(matches!(pending.accept(Footprint::default(), |_| Ok(Bytes::new())), Err(Error::Overloaded { .. })));
         assert_eq!(pending.forget(one), Some(false));
         let (three, _c) = accept(&pending);
         assert_eq!(three, 3);
@@ -303,9 +309,9 @@ mod tests {
         let (_oldest, _a) = accept(&pending);
         for _ in 0..15 {
             let (sequence, _answer) = accept(&pending);
-            pending.applied(sequence, Ok(Written { index: 1, outcome: Outcome::default() }));
+            pending.applied(sequence, Ok(Written { index: 1, outcome: Outcome::default(), wall_ms: 0 }));
         }
-        assert!(pending.accept(|_| Ok(Bytes::new())).is_err());
+        assert!(pending.accept(Footprint::default(), |_| Ok(Bytes::new())).is_err());
     }
 
     #[tokio::test]

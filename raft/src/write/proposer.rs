@@ -13,7 +13,7 @@ use crate::{
     Error,
     member_core::MemberCore,
     types::{Origin, Proposer, Rejection},
-    write::pending::Outgoing,
+    write::{bundler::Footprint, pending::Outgoing},
 };
 
 /// The member and incarnation that issued a batch of commands.
@@ -27,6 +27,7 @@ pub(crate) struct Author {
 pub(super) struct Proposal {
     pub(super) origin: Origin,
     pub(super) payload: Bytes,
+    pub(super) footprint: Footprint,
     pub(super) proposer: Arc<dyn Proposer>,
     _permit: Permit,
 }
@@ -37,13 +38,13 @@ pub(super) struct Proposal {
 /// [`Error::Fatal`] if Raft has stopped.
 pub(crate) fn propose(core: &MemberCore, author: Author, commands: Vec<Outgoing>, proposer: &Arc<dyn Proposer>) -> Result<(), Error> {
     let shared = &core.shared;
-    for Outgoing { sequence, payload } in commands {
+    for Outgoing { sequence, payload, footprint } in commands {
         let Some(permit) = Permit::take(&shared.write.proposals, shared.settings.max_proposals) else {
             proposer.completed(sequence, Some(Rejection::Overloaded));
             continue;
         };
         let origin = Origin { member: author.member, incarnation: author.incarnation, sequence };
-        let proposal = Proposal { origin, payload, proposer: proposer.clone(), _permit: permit };
+        let proposal = Proposal { origin, payload, footprint, proposer: proposer.clone(), _permit: permit };
         model::fault_point!("raft::proposal::before");
         // The queue has room for every permit.
         shared.write.queue.sender.try_send(proposal).map_err(|_| core.stopped_error())?;

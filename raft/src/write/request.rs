@@ -1,6 +1,6 @@
 //! The request and result types of a write.
 
-use model::{Actor, Command, IdempotencyKey, Outcome, outcome::Answer};
+use model::{Actor, Applied, Command, IdempotencyKey, Outcome, outcome::Answer};
 
 use crate::Error;
 
@@ -29,14 +29,16 @@ pub struct Written {
     pub index: u64,
     /// The result of applying the command, which may be a refusal.
     pub outcome: Outcome,
+    /// The wall-clock time of the proposal, which apply stores as the time of its changes.
+    pub wall_ms: u64,
 }
 
 impl Written {
     /// A refusal promises that the command had no effect, and clients do not retry it. An indeterminate outcome is therefore an error.
-    pub(crate) fn from_apply(index: u64, outcome: Outcome, indeterminate: bool) -> Result<Self, Error> {
+    pub(crate) fn from_apply(index: u64, Applied { outcome, indeterminate, wall_ms, .. }: Applied) -> Result<Self, Error> {
         match outcome.answer {
             Some(Answer::Refused(refusal)) if indeterminate => Err(Error::NotNow(refusal.message)),
-            _ => Ok(Self { index, outcome }),
+            _ => Ok(Self { index, outcome, wall_ms }),
         }
     }
 }

@@ -54,7 +54,7 @@ impl WriteState {
             writes: settings.max_pending_writes,
             bytes: settings.max_pending_bytes,
             // Beyond apply's deduplication window, a retry could not be told from a new proposal.
-            span: usize::try_from(model::idempotency::ORIGIN_WINDOW).unwrap_or(usize::MAX),
+            span: usize::try_from(model::idempotency::ORIGIN_SPAN).unwrap_or(usize::MAX),
         };
         Self {
             incarnation: Incarnation::new(incarnation),

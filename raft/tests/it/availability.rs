@@ -148,3 +148,24 @@ async fn one_full_disk_refuses_creates_on_all_members_until_it_has_room_again() 
     sleep(ms(6_500)).await;
     assert!(create().await.is_ok());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_transfer_to_a_member_that_has_just_crashed_ends_despite_reads() {
+    for size in [3, 5, 7] {
+        let mut cluster = Simulated::of(size, Settings::default()).await;
+        let leader = cluster.settle().await;
+        let (handle, target) = (cluster.handle(leader), leader % size + 1);
+        cluster.kill(target).await;
+        let began = Instant::now();
+        // The caller gives up, and so cannot end the transfer.
+        assert!(handle.transfer_leader(Some(model::MemberId(target)), began + ms(20)).await.is_err());
+        let reads = async {
+            loop {
+                drop(handle.read(Consistency::Linearizable, Instant::now() + ms(50)).await);
+                sleep(ms(10)).await;
+            }
+        };
+        tokio::select! { () = reads => {}, _ = cluster.write(leader) => {} }
+        assert!((ms(100)..ms(2_500)).contains(&began.elapsed()), "{size} members: {:?}", began.elapsed());
+    }
+}

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
-use raft::{Consistency, Error};
+use model::{Command, IdempotencyKey, command::TemplateCreate};
+use raft::{Consistency, Error, Settings, Write};
 use tokio::{task::JoinSet, time::Instant};
 
 use crate::cluster::{Cluster, create, done, fresh_name, get, set, settings, soon};
@@ -33,6 +34,33 @@ async fn many_writes_at_once_are_all_applied_once() {
     indexes.sort_unstable();
     indexes.dedup();
     assert_eq!(indexes.len(), 1_500);
+    cluster.assert_equal().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn independent_writes_share_entries_across_a_failover() {
+    let compacting = Settings { purge_step: 1_000, keep_entries: 100, purge_interval: Duration::from_millis(50), ..settings() };
+    let mut cluster = Cluster::of(3, compacting).await;
+    let (leader, mut writes) = (cluster.leader().await, JoinSet::new());
+    for number in 1..=1_500_u64 {
+        let handle = cluster.handle((leader + number / 100 % 2) % 3 + 1);
+        let command = Command::TemplateCreate(TemplateCreate { id: uuid::Uuid::from_u128(number.into()).into(), ..Default::default() });
+        // Each tenth repeats the one before it.
+        let key = IdempotencyKey { key: (number - u64::from(number % 10 == 0)).to_string(), digest: Vec::new() };
+        writes.spawn(async move { handle.write(Write { key: Some(key), ..Write::system(command) }, soon()).await.unwrap() });
+    }
+    let mut all = vec![writes.join_next().await.unwrap().unwrap()];
+    cluster.kill(leader).await;
+    all.extend(writes.join_all().await);
+    assert_eq!(all.iter().filter(|written| written.index != written.outcome.index).count(), 150, "replays");
+    let entries = std::collections::BTreeSet::from_iter(all.into_iter().map(done)).len();
+    assert!(entries < 750, "{entries}");
+    let deadline = soon();
+    while cluster.any().status().purged == 0 {
+        assert!(Instant::now() < deadline, "bundles count as their proposals");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    cluster.restart(leader).await;
     cluster.assert_equal().await;
 }
 

@@ -22,7 +22,7 @@ use crate::engine::{Engine, Range, Visitor};
 use crate::error::Error;
 use crate::lock::lock;
 
-const TABLES: [u8; 17] = [
+const TABLES: [u8; 18] = [
     table::META,
     table::CLUSTER,
     table::OPERATION,
@@ -40,6 +40,7 @@ const TABLES: [u8; 17] = [
     table::WORKLOAD,
     table::SNAPSHOT,
     table::SINK,
+    table::KEY_QUEUE,
 ];
 
 /// Each of these counts as a table of its own.

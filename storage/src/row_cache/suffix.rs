@@ -7,6 +7,7 @@ use model::{KeyRange, Visit};
 
 use crate::engine::{Engine, Family, Range};
 use crate::error::Error;
+use crate::overlay::head;
 
 /// The most rows that one scan copies. A longer scan may stop early, and pays for the engine's seek only once.
 pub(super) const SCAN_ROWS: usize = 64;
@@ -37,11 +38,6 @@ impl Row {
     fn size(&self) -> usize {
         size_of::<Self>() + self.key.len() + self.value.len()
     }
-}
-
-/// Returns the first bytes of a key, padded with zeros. A lower head means a lower key.
-fn head(key: &[u8]) -> u64 {
-    u64::from_be_bytes(key.first_chunk().copied().unwrap_or_else(|| std::array::from_fn(|at| key.get(at).copied().unwrap_or(0))))
 }
 
 impl Suffix {

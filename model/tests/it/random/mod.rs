@@ -585,6 +585,39 @@ impl Pair {
         self.retry(&proposal, &applied)
     }
 
+    /// Applies the commands that may share an entry as one. Their results must be those of separate entries, apart from the indexes.
+    fn bundle(&mut self, asked: Vec<Submitted>) -> Result<(), TestCaseError> {
+        let (mut subjects, mut encoded) = (std::collections::BTreeSet::new(), Vec::new());
+        for Submitted { mut command, actor, origin, key, .. } in asked {
+            late_bind(&self.left, &mut command);
+            if model::bundle::subject(&command).is_some_and(|subject| subjects.insert(*subject)) {
+                encoded.push(Proposal { origin, key, ..crate::world::proposal(actor, command) }.encode_to_vec());
+            }
+        }
+        if encoded.is_empty() {
+            return Ok(());
+        }
+        // No command was drawn with a revision that high.
+        self.index += 1000;
+        let payload = model::bundle::pack(encoded.iter().map(Vec::as_slice));
+        let entry = Entry { index: self.index, term: 1, at_ms: self.at_ms, payload: &payload };
+        crate::golden::record(&entry);
+        let result = |applied: model::Applied| {
+            (applied.outcome.into_result().map(|done| (done.object, done.operation)).map_err(|refusal| refusal.code), applied.changes)
+        };
+        let (mut together, mut apart) = (Vec::new(), Vec::new());
+        let mut report = |payload: &[u8], applied| {
+            apart.push(result(apply(&mut self.right, &Entry { index: entry.index + apart.len() as u64, payload, ..entry }).unwrap()));
+            together.push(result(applied));
+        };
+        model::apply_all(&mut self.left, &entry, &mut report).unwrap();
+        prop_assert_eq!(together, apart);
+        prop_assert_eq!(objects(&self.left).len(), objects(&self.right).len());
+        prop_assert_eq!(model::check::check(&self.left).unwrap(), Vec::<String>::new());
+        self.right.clone_from(&self.left);
+        Ok(())
+    }
+
     /// Repeat the proposal, if it can be deduplicated.
     fn retry(&mut self, proposal: &Proposal, applied: &model::Applied) -> Result<(), TestCaseError> {
         let forgets = matches!(proposal.command, Some(Command::MemberRemove(_)));
@@ -622,8 +655,11 @@ proptest! {
             let actor = Actor { project_id: "p1".to_owned(), ..Actor::default() };
             pair.step(Submitted { command, actor, origin: None, key: None, pause_ms: 0 })?;
         }
-        for asked in script {
+        for asked in script.clone() {
             pair.step(asked)?;
+        }
+        for asked in script.chunks(20) {
+            pair.bundle(asked.to_vec())?;
         }
         prop_assert!(pair.done + pair.refused > 6);
     }
