@@ -14,7 +14,7 @@
 //!
 //! # Requirements on the server
 //! This crate limits request rates, the size and duration of bodies, and the memory of requests. The process that embeds it must:
-//! * Serve [`router()`] over HTTP/1.1 and limit the duration and size of request heads (hyper: `header_read_timeout`, `max_headers`,
+//! * Serve [`service`] over HTTP/1.1 and limit the duration and size of request heads (hyper: `header_read_timeout`, `max_headers`,
 //!   `max_buf_size`), the number and memory of connections, and clients that do not read their responses.
 //! * Insert a [`Peer`] into each request's extensions.
 //! * Close a connection after a request with ambiguous framing or a chunked body.
@@ -49,5 +49,5 @@ pub use metrics::exposition;
 pub use resource::cluster::NODES_MAX;
 pub use resource::operation::held;
 pub use rest::guard::{Activity, Framing, Peer, Rate, cors::is_origin, grouped};
-pub use router::{router, routes};
+pub use router::{router, routes, service};
 pub use settings::{DefaultQuotas, Drivers, Limits, Settings};

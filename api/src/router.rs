@@ -4,13 +4,19 @@
 //! on rules common to all routes: a trailing slash is ignored, `/v1` is optional, and a wrong method gets 405 with `Allow`. Literal routes
 //! must precede those with parameters.
 
-use std::{collections::HashMap, sync::LazyLock};
+use std::{convert::Infallible, sync::LazyLock};
 
-use axum::{Router, body::Body, extract::Request};
+use axum::{
+    Router,
+    body::Body,
+    extract::Request,
+    routing::{MethodRouter, any_service},
+};
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use http::{Method, header};
-use tower_http::catch_panic::CatchPanicLayer;
+use rustc_hash::FxHashMap;
+use tower_http::catch_panic::CatchPanic;
 
 use crate::{
     admin,
@@ -51,8 +57,8 @@ macro_rules! line {
     };
 }
 
-fn boxed<'a, R: Replies>(handling: impl Future<Output = Result<R, Error>> + Send + 'a) -> BoxFuture<'a, Result<UntypedReply, Error>> {
-    Box::pin(async { Ok(handling.await?.into_untyped()) })
+fn boxed<'a, R: Replies + 'a>(handling: impl Future<Output = Result<R, Error>> + Send + 'a) -> BoxFuture<'a, Result<UntypedReply, Error>> {
+    Box::pin(handling.map_ok(R::into_untyped))
 }
 
 /// Takes the handler only to infer its return type.
@@ -264,7 +270,7 @@ static INTERNAL_ROUTES: &[Route] = &[
 /// The routes, indexed by their first path segment after `/v1`.
 #[derive(Debug)]
 pub(crate) struct Table {
-    by_word: HashMap<&'static str, Vec<&'static Route>>,
+    by_word: FxHashMap<&'static str, Vec<Pattern>>,
 }
 
 /// The index of all routes, built on first use.
@@ -272,9 +278,9 @@ pub(crate) static TABLE: LazyLock<Table> = LazyLock::new(Table::default);
 
 impl Default for Table {
     fn default() -> Self {
-        let mut by_word: HashMap<&'static str, Vec<&'static Route>> = HashMap::new();
+        let mut by_word: FxHashMap<&'static str, Vec<Pattern>> = FxHashMap::default();
         for route in ROUTES.iter().chain(INTERNAL_ROUTES) {
-            by_word.entry(word(route.path)).or_default().push(route);
+            by_word.entry(word(route.path)).or_default().push(Pattern::new(route));
         }
         Self { by_word }
     }
@@ -283,11 +289,12 @@ impl Default for Table {
 /// Returns the first path segment after `/v1`.
 fn word(path: &str) -> &str {
     let path = path.strip_prefix('/').unwrap_or(path);
-    let rest = match path.split_once('/') {
-        Some(("v1", rest)) => rest,
-        _ => path,
-    };
-    rest.split('/').next().unwrap_or_default()
+    first_segment(path.strip_prefix("v1/").unwrap_or(path)).0
+}
+
+/// Splits a path before its first slash.
+fn first_segment(path: &str) -> (&str, &str) {
+    path.split_at(path.bytes().position(|byte| byte == b'/').unwrap_or(path.len()))
 }
 
 impl Table {
@@ -301,8 +308,8 @@ impl Table {
         let verb = Verb::of(method);
         let mut allowed = Vec::new();
         let mut literal = None;
-        for route in routes {
-            let Some(params) = fits(route.path, path) else { continue };
+        for pattern @ &Pattern { route, .. } in routes {
+            let Some(params) = pattern.params(path) else { continue };
             // A literal route shadows those with parameters, even for methods it lacks.
             if *literal.get_or_insert(params.is_empty()) != params.is_empty() {
                 continue;
@@ -322,31 +329,36 @@ impl Table {
     }
 }
 
-/// Returns the path parameters if `path` matches `pattern`. The prefix `/v1` is optional.
-fn fits<'p>(pattern: &str, path: &'p str) -> Option<Vec<&'p str>> {
-    let rest = match pattern.strip_prefix("/v1/") {
-        Some(pattern_rest) => return segments(pattern_rest, path.strip_prefix("/v1/").or_else(|| path.strip_prefix('/'))?),
-        None if pattern.contains('{') => return segments(pattern, path),
-        None => path,
-    };
-    (pattern == rest).then(Vec::new)
+/// A route, with the texts of its path before, between and after its parameters.
+#[derive(Debug)]
+struct Pattern {
+    route: &'static Route,
+    is_versioned: bool,
+    /// Without `/v1`.
+    texts: Vec<&'static str>,
 }
 
-fn segments<'p>(pattern: &str, path: &'p str) -> Option<Vec<&'p str>> {
-    let mut params = Vec::new();
-    let mut parts = path.split('/');
-    for expected in pattern.split('/') {
-        let part = parts.next()?;
-        if expected.starts_with('{') {
-            if part.is_empty() {
-                return None;
-            }
-            params.push(part);
-        } else if part != expected {
-            return None;
-        }
+impl Pattern {
+    fn new(route: &'static Route) -> Self {
+        let texts = unversioned(route.path).split(['{', '}']).step_by(2).collect();
+        Self { route, is_versioned: unversioned(route.path) != route.path, texts }
     }
-    parts.next().is_none().then_some(params)
+
+    /// Returns the path parameters if `path` matches. The prefix `/v1` is optional.
+    fn params<'p>(&self, path: &'p str) -> Option<Vec<&'p str>> {
+        let (first, others) = self.texts.split_first()?;
+        let (mut params, mut rest) = (Vec::new(), if self.is_versioned { unversioned(path) } else { path }.strip_prefix(first)?);
+        for text in others {
+            let (param, after) = first_segment(rest);
+            rest = after.strip_prefix(text).filter(|_| !param.is_empty())?;
+            params.push(param);
+        }
+        rest.is_empty().then_some(params)
+    }
+}
+
+fn unversioned(path: &str) -> &str {
+    path.strip_prefix("/v1").filter(|rest| rest.starts_with('/')).unwrap_or(path)
 }
 
 /// `GET /openapi.json`
@@ -360,15 +372,24 @@ pub fn routes() -> Vec<(&'static str, &'static str)> {
     ROUTES.iter().map(|route| (route.verb.word(), route.path)).collect()
 }
 
-/// Builds the axum router, which dispatches every request through the table of [`routes`].
-pub fn router(app: App) -> Router {
+/// Builds the service that dispatches every request through the table of [`routes`].
+pub fn service(app: App) -> MethodRouter {
     let browsers = cors::layer(&app.shared().settings.cors_origins);
-    let answer = move |request: Request| request::answer(app.shared(), TABLE.find(request.method(), request.uri().path()), request);
-    let router = Router::new().fallback(answer).layer(CatchPanicLayer::new());
+    let answer = move |request: Request| {
+        let matched = TABLE.find(request.method(), request.uri().path());
+        // Each layer would move an unboxed future again.
+        Box::pin(request::answer(app.shared(), matched, request)).map(Ok::<_, Infallible>)
+    };
+    let service = any_service(CatchPanic::new(tower::service_fn(answer)));
     match browsers {
-        Some(layer) => router.layer(layer),
-        None => router,
+        Some(layer) => service.layer(layer),
+        None => service,
     }
+}
+
+/// Wraps [`service`] for a server that needs a router, whose own matching of paths is then wasted.
+pub fn router(app: App) -> Router {
+    Router::new().fallback_service(service(app))
 }
 
 #[cfg(test)]

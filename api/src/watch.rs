@@ -137,7 +137,7 @@ async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply<Raw<EventStre
     let permit = permit(call)?;
     let changes = call.app.handle.changes();
     let reading = call.read().await?;
-    let cursor = match call.last_event.as_deref().or_else(|| call.query.get("after")) {
+    let cursor = match call.last_event() {
         None => Cursor { index: reading.index, part: u32::MAX },
         Some(text) => Cursor::parse(text).ok_or_else(|| Error::invalid("the cursor must be a log index, or the id of an event"))?,
     };

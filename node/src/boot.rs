@@ -166,7 +166,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     ];
     let (reload_jobs, keys): (Vec<_>, _) = (reload_jobs.into_iter().flatten().collect(), keys.map(|keys| (keys, handle.clone())));
     diagnostics.attach(handle.clone(), app.clone(), reload_jobs.clone());
-    let serve = RestServer::new(listener, api::router(app.clone()), config.api.clone(), tls, Some(conductor.tunnels()));
+    let serve = RestServer::new(listener, api::service(app.clone()), config.api.clone(), tls, Some(conductor.tunnels()));
     app.add_metrics(serve.metrics());
     let limit = config.stop.requests;
     let scheduler = config.backup.as_ref().map(|schedule| Scheduler::new(backups.clone(), schedule, &app));

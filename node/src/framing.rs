@@ -74,7 +74,7 @@ impl Scanner {
 
     /// Consumes input up to the end of a line and returns the rest.
     fn part_of_line<'b>(&mut self, bytes: &'b [u8]) -> &'b [u8] {
-        let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
+        let Some(end) = memchr::memchr(b'\n', bytes) else {
             self.head_bytes += bytes.len();
             self.keep(bytes);
             return &[];
@@ -94,7 +94,7 @@ impl Scanner {
     fn keep(&mut self, part: &[u8]) {
         let room = LINE_MAX.saturating_sub(self.line.len());
         self.truncated |= part.len() > room;
-        self.line.extend(part.iter().take(room));
+        self.line.extend_from_slice(part.get(..room).unwrap_or(part));
         self.last = part.last().copied().unwrap_or(self.last);
     }
 

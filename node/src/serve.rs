@@ -18,7 +18,7 @@ use std::{
 };
 
 use api::{Framing, Peer, exposition};
-use axum::{Router, body::Body};
+use axum::{body::Body, routing::MethodRouter};
 use conductor::tunnels::Tunnels;
 use http::{HeaderValue, Request, Response, header};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
@@ -55,7 +55,7 @@ pub(crate) struct RestServer {
 
 /// The state shared by all connections.
 struct Shared {
-    router: Router,
+    router: MethodRouter,
     settings: config::Api,
     builder: http1::Builder,
     tls: Option<Arc<Tls>>,
@@ -68,7 +68,7 @@ impl RestServer {
     /// Creates a server that passes the requests on `listener` to `router`.
     pub(crate) fn new(
         listener: Box<dyn Listener>,
-        router: Router,
+        router: MethodRouter,
         settings: config::Api,
         tls: Option<Arc<Tls>>,
         tunnels: Option<Arc<Tunnels>>,

@@ -68,7 +68,7 @@ pub(crate) async fn template(call: &Call<'_>, spec: &mut TemplateSpec, before: O
             let disks_matter = root_volume(&before.labels) != root_volume(&spec.labels);
             references.retain(|reference| !old.contains(reference) || (disks_matter && matches!(reference, Reference::Flavor(_))));
         }
-        let results = lookups.resolve(call.requester(), &references).await?;
+        let results = Box::pin(lookups.resolve(call.requester(), &references)).await?;
         for (reference, resolved) in references.iter().zip(results) {
             match resolved {
                 Resolved::Image { distro: found, .. } => distro = Some(found),

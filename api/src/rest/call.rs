@@ -86,8 +86,6 @@ pub(crate) struct Call<'a> {
     pub(crate) query: Query,
     pub(crate) options: RequestOptions,
     pub(crate) headers: &'a HeaderMap,
-    /// The `Last-Event-ID` header.
-    pub(crate) last_event: Option<String>,
     pub(crate) body: Bytes,
     /// The request's part of the memory budget. A handler raises it before it holds more than its body across a wait.
     pub(crate) memory: Arc<Charge>,
@@ -102,6 +100,8 @@ pub(crate) struct Applied {
     pub(crate) index: u64,
     /// Whether this is the outcome of an earlier request with the same idempotency key.
     pub(crate) replayed: bool,
+    /// The time that apply has stored for the change, if this request has made it.
+    pub(crate) wall_ms: Option<u64>,
 }
 
 impl Applied {
@@ -133,10 +133,10 @@ impl Call<'_> {
     /// Fails with 403 unless `rule` allows the caller to act on `target`.
     pub(crate) fn allow_on(&self, rule: &str, target: &Target<'_>) -> Result<(), Error> {
         let rule = policy::classic::rule(self.path, rule);
-        if self.app.policy.allows(&self.caller, &rule, target) {
+        if self.app.policy.allows(&self.caller, rule, target) {
             return Ok(());
         }
-        Err(refused(&rule))
+        Err(refused(rule))
     }
 
     /// Checks `rule` like [`allow`](Self::allow), then returns the [`admin_scope`](Self::admin_scope) for `all`.
@@ -162,6 +162,11 @@ impl Call<'_> {
             return Ok(());
         }
         Err(Error::not_acceptable(format!("this request needs API version {first}; set it in the header OpenStack-API-Version")))
+    }
+
+    /// Returns the position after which a stream of events resumes: `Last-Event-ID`, or else the parameter `after`.
+    pub(crate) fn last_event(&self) -> Option<&str> {
+        self.headers.get("last-event-id").and_then(|id| id.to_str().ok()).or_else(|| self.query.get("after"))
     }
 
     /// Returns the path parameter at `position`.
@@ -265,33 +270,34 @@ impl Call<'_> {
     ///
     /// # Errors
     /// The refusal, 429 or 503.
-    pub(crate) async fn write(&self, command: Command) -> Result<Applied, Error> {
-        self.write_as(self.actor_of(&command), command).await
+    pub(crate) fn write(&self, command: Command) -> impl Future<Output = Result<Applied, Error>> {
+        self.write_as(self.actor_of(&command), command)
     }
 
     /// [`Self::write`] with an actor that the handler has adjusted.
     ///
     /// # Errors
     /// The refusal, 429 or 503.
-    pub(crate) async fn write_as(&self, actor: Actor, command: Command) -> Result<Applied, Error> {
-        self.submit(actor, command, self.options.key.clone()).await
+    pub(crate) fn write_as(&self, actor: Actor, command: Command) -> impl Future<Output = Result<Applied, Error>> {
+        self.submit(actor, Box::new(command), self.options.key.clone())
     }
 
     /// [`Self::write`] for a command that each repetition of a request must write again, whatever its idempotency key.
-    pub(crate) async fn write_each_time(&self, command: Command) -> Result<Applied, Error> {
-        self.submit(self.actor_of(&command), command, None).await
+    pub(crate) fn write_each_time(&self, command: Command) -> impl Future<Output = Result<Applied, Error>> {
+        self.submit(self.actor_of(&command), Box::new(command), None)
     }
 
-    async fn submit(&self, actor: Actor, command: Command, key: Option<IdempotencyKey>) -> Result<Applied, Error> {
+    /// A command takes a kilobyte, which each level of a future would hold again without the box.
+    async fn submit(&self, actor: Actor, command: Box<Command>, key: Option<IdempotencyKey>) -> Result<Applied, Error> {
         if self.options.dry_run {
             return Err(Error::internal("a dry run attempted a write"));
         }
         // A short patch can produce a long command and a long response. This is the last moment at which they can be refused.
         self.memory.grow_to(estimate::request(command.encoded_len()))?;
-        let write = Write { actor: Some(actor), command, key };
         model::fault_point!("api::admission::before");
         let span = Span::child(Kind::Internal, || "raft.write".to_owned());
-        let written = self.app.handle.write(write, self.deadline).await;
+        let write = self.app.handle.write(Write { actor: Some(actor), command: *command, key }, self.deadline);
+        let written = write.await;
         span.end_with(&written);
         let written = written?;
         model::fault_point!("api::admission::after", Err(raft::Error::Timeout.into()));
@@ -302,7 +308,7 @@ impl Call<'_> {
         if let Some(operation) = applied.operation().filter(|_| !replayed) {
             self.seen.operation.get_or_init(|| operation);
         }
-        Ok(applied)
+        Ok(Applied { wall_ms: (!replayed).then_some(written.wall_ms), ..applied })
     }
 
     /// Returns the outcome of an earlier request with the same idempotency key, if any. Call it before computing a command, because the
@@ -357,12 +363,15 @@ impl Call<'_> {
     /// whether the object exists. Check the object afterwards with [`allow_to`](Self::allow_to).
     pub(crate) fn allow_any(&self, rule: &str) -> Result<(), Error> {
         let rule = policy::classic::rule(self.path, rule);
-        if self.app.policy.could_allow(&self.caller, &rule) { Ok(()) } else { Err(refused(&rule)) }
+        if self.app.policy.could_allow(&self.caller, rule) { Ok(()) } else { Err(refused(rule)) }
     }
 
     /// Fails with 403 unless `rule` allows the caller to act on the object with this project, creator, id and name.
     pub(crate) fn allow_to(&self, rule: &str, (project_id, user_id): (&str, &str), id: Uuid, name: &str) -> Result<(), Error> {
-        self.allow_on(rule, &Target { project_id, user_id, id: &id.to_string(), name, ..Target::default() })
+        self.allow_on(
+            rule,
+            &Target { project_id, user_id, id: id.hyphenated().encode_lower(&mut Uuid::encode_buffer()), name, ..Target::default() },
+        )
     }
 
     /// Fails with 400 unless the body is empty, `{}` or `null`.
@@ -385,7 +394,7 @@ fn refused(rule: &str) -> Error {
 
 fn into_applied(outcome: Outcome, index: u64, replayed: bool) -> Result<Applied, Error> {
     match outcome.into_result() {
-        Ok(done) => Ok(Applied { done, index, replayed }),
+        Ok(done) => Ok(Applied { done, index, replayed, wall_ms: None }),
         Err(refusal) => Err(Error::from(refusal).replayed(replayed)),
     }
 }

@@ -1,16 +1,13 @@
 //! Request options in headers: idempotency key, `If-Match`, read consistency and dry run.
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, Method, header, request::Parts};
+use http::{HeaderMap, Method, request::Parts};
 use model::{Class, IdempotencyKey};
 use sha2::{Digest, Sha256};
 
 use crate::{error::Error, rest::decode::scalar};
 
-const KEY: HeaderName = HeaderName::from_static("idempotency-key");
-const CONSISTENCY: HeaderName = HeaderName::from_static("jeroboam-consistency");
-const DRY_RUN: HeaderName = HeaderName::from_static("jeroboam-dry-run");
-const MIN_INDEX: HeaderName = HeaderName::from_static("jeroboam-min-index");
+const NAMES: [&str; 5] = ["jeroboam-dry-run", "idempotency-key", "if-match", "jeroboam-consistency", "jeroboam-min-index"];
 
 /// The longest idempotency key, bytes.
 const KEY_MAX: usize = 255;
@@ -54,28 +51,28 @@ impl Revisions {
 impl RequestOptions {
     /// Parses the headers. Fails with 400 if one is invalid.
     pub(crate) fn of(parts: &Parts, body: &Bytes) -> Result<Self, Error> {
-        let headers = &parts.headers;
+        let [dry_run, key, if_match, consistency, min_index] = texts(&parts.headers)?;
         let changes = parts.method != Method::GET && parts.method != Method::HEAD;
-        let dry_run = match text(headers, &DRY_RUN)? {
+        let dry_run = match dry_run {
             None => false,
             Some(text) => scalar::word(text).ok_or_else(|| Error::invalid("Jeroboam-Dry-Run must be true or false"))?,
         };
-        let key = match text(headers, &KEY)? {
+        let key = match key {
             // A dry run writes nothing, so it must not use up the key.
             Some(_) if dry_run => None,
             Some(key) if changes => Some(idempotency(parts, key, body)?),
             _ => None,
         };
-        let revisions = match text(headers, &header::IF_MATCH)? {
+        let revisions = match if_match {
             Some(text) if changes => Some(revisions(text)?),
             _ => None,
         };
-        let stale = match text(headers, &CONSISTENCY)? {
+        let stale = match consistency {
             None | Some("linearizable") => false,
             Some("stale") => true,
             Some(_) => return Err(Error::invalid("Jeroboam-Consistency must be linearizable or stale")),
         };
-        let min_index = match text(headers, &MIN_INDEX)? {
+        let min_index = match min_index {
             None => 0,
             Some(text) => text.parse().map_err(|_| Error::invalid("Jeroboam-Min-Index must be a log index"))?,
         };
@@ -83,12 +80,16 @@ impl RequestOptions {
     }
 }
 
-/// Returns the value of a header that may appear at most once.
-fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Error> {
-    let mut values = headers.get_all(name).iter();
-    let Some(value) = values.next() else { return Ok(None) };
-    let text = value.to_str().ok().filter(|_| values.next().is_none());
-    text.map(|text| Some(text.trim())).ok_or_else(|| Error::invalid(format!("the header {name} must appear once and be plain ASCII")))
+/// Returns the values of the headers [`NAMES`], each of which may appear once. Most are absent, so one pass is cheaper than a lookup of each.
+fn texts(headers: &HeaderMap) -> Result<[Option<&str>; NAMES.len()], Error> {
+    let mut texts = [None; NAMES.len()];
+    for (name, value) in headers {
+        let Some(position) = NAMES.iter().position(|known| *known == name.as_str()) else { continue };
+        let text = value.to_str().ok().filter(|_| texts[position].is_none());
+        texts[position] =
+            Some(text.ok_or_else(|| Error::invalid(format!("the header {name} must appear once and be plain ASCII")))?.trim());
+    }
+    Ok(texts)
 }
 
 /// Pairs the key with a digest of the method, path, query and body.

@@ -20,7 +20,7 @@ const SHORT: usize = 256;
 pub(super) type Written = Result<(), Error>;
 
 /// Appends `value` to `bytes`.
-#[inline]
+#[inline(always)]
 pub(super) fn write<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) -> Written {
     value.serialize(Writer(bytes))
 }
@@ -28,10 +28,22 @@ pub(super) fn write<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) -> Wr
 /// Writes a value, or the members of an open list or object.
 struct Writer<'b>(&'b mut Vec<u8>);
 
-/// Whether `text` needs no escaping (RFC 8259, section 7). There is no early exit, so the loop vectorizes.
-#[inline]
+/// Whether `text` needs no escaping (RFC 8259, section 7). It is checked in blocks, of which the last may overlap the one before.
+#[inline(always)]
 fn is_plain(text: &[u8]) -> bool {
-    text.iter().fold(true, |plain, &byte| plain & (byte >= b' ') & (byte != b'"') & (byte != b'\\'))
+    if let Some(last) = text.last_chunk::<16>() {
+        return text.as_chunks().0.iter().all(is_plain_block::<16>) && is_plain_block(last);
+    }
+    if let Some((first, last)) = text.first_chunk::<8>().zip(text.last_chunk::<8>()) {
+        return is_plain_block(first) & is_plain_block(last);
+    }
+    text.iter().all(|byte| is_plain_block(&[*byte]))
+}
+
+/// There is no early exit, so the loop vectorizes.
+#[inline(always)]
+fn is_plain_block<const N: usize>(block: &[u8; N]) -> bool {
+    block.iter().fold(true, |plain, &byte| plain & (byte >= b' ') & (byte != b'"') & (byte != b'\\'))
 }
 
 fn tagged_variant<T>(name: &str) -> Result<T, Error> {
@@ -45,7 +57,6 @@ impl Writer<'_> {
     }
 
     /// Every member is written with a trailing comma.
-    #[inline]
     fn member<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
         write(self.0, value)?;
         self.0.push(b',');
@@ -91,7 +102,7 @@ impl Serializer for Writer<'_> {
     delegate!(serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64));
     delegate!(serialize_bool(bool), serialize_char(char), serialize_bytes(&[u8]));
 
-    #[inline]
+    #[inline(always)]
     fn serialize_str(self, text: &str) -> Written {
         if text.len() > SHORT || !is_plain(text.as_bytes()) {
             return serde_json::to_writer(self.0, text);
@@ -199,7 +210,13 @@ impl SerializeMap for Writer<'_> {
     type Ok = ();
     type Error = Error;
 
-    #[inline]
+    /// The fields of a flattened struct come this way. Inlined, the compiler checks their names.
+    #[inline(always)]
+    fn serialize_entry<K: Serialize + ?Sized, V: Serialize + ?Sized>(&mut self, key: &K, value: &V) -> Written {
+        self.serialize_key(key)?;
+        self.member(value)
+    }
+    #[inline(always)]
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Written {
         let start = self.0.len();
         write(self.0, key)?;
@@ -231,7 +248,7 @@ mod tests {
     #[test]
     fn every_character_matches_serde_json() {
         for letter in '\0'..='ÿ' {
-            for (before, after) in [(0, 0), (1, 0), (0, 12), (12, 0), (9, 12), (SHORT, 0)] {
+            for (before, after) in [(0, 0), (1, 0), (0, 12), (12, 0), (9, 12), (0, 20), (20, 0), (20, 20), (SHORT, 0)] {
                 let text = format!("{}{letter}{}", "a".repeat(before), "a".repeat(after));
                 assert_same(&(letter, BTreeMap::from([(&text, &text)]), format_args!("x{text}")));
             }

@@ -74,7 +74,7 @@ fn plain_prefix(prefix: &str) -> bool {
 
 /// Returns the URL of an object.
 pub(crate) fn href(base: &str, collection: &str, id: impl fmt::Display) -> String {
-    format!("{base}/v1/{collection}/{id}")
+    [base, "/v1/", collection, "/", &id.to_string()].concat()
 }
 
 /// Returns the links of an object.

@@ -31,8 +31,14 @@ pub(crate) const PARAMETERS: &[&str] = &["limit", "marker", "sort_dir", "sort_ke
 /// Rows read at once.
 const BATCH_SIZE: usize = 128;
 
+/// Rows read first, to learn whether they are large.
+const FIRST_BATCH_SIZE: usize = 8;
+
 /// The size at which a page ends early.
 const PAGE_BYTES_MAX: usize = 8 << 20;
+
+/// A page of this size takes about a millisecond to read or to render.
+const LARGE_PAGE_BYTES: usize = 256 << 10;
 
 /// The only indexed sort key besides `id`.
 const NAME: &str = "name";
@@ -121,19 +127,43 @@ impl Pager {
         Ok(Self { limit, marker, sort_key, descending, cut: false, scanner: call.scanner(), memory: Arc::clone(&call.memory) })
     }
 
-    /// A project that already holds large pages lets the others go first, and needs room for a whole page before any row is read.
-    /// Otherwise each of its refusals would take as long as a page.
-    async fn require_room(&self) -> Result<(), Error> {
+    /// A project that already holds large pages needs room for a whole page before any row is read. Otherwise each of its refusals would
+    /// take as long as a page.
+    fn require_room(&self) -> Result<(), Error> {
         if self.memory.holder_exceeds(PAGE_BYTES_MAX) {
-            self.scanner.give_way().await;
             self.memory.sibling().grow_to(estimate::request(PAGE_BYTES_MAX))?;
         }
         Ok(())
     }
 
+    /// Runs the steps that read a page.
+    async fn scan<T>(&self, mut step: impl FnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
+        let mut is_first = true;
+        // The room is checked in the first step, because other lists of the project may take it while this one waits for its turn.
+        let step = || if std::mem::take(&mut is_first) { self.require_room().and_then(|()| step()) } else { step() };
+        self.scanner.run_weighted(|| self.is_large() || self.memory.holder_exceeds(PAGE_BYTES_MAX), step).await
+    }
+
+    fn is_large(&self) -> bool {
+        self.memory.bytes() >= estimate::request(LARGE_PAGE_BYTES)
+    }
+
+    /// Runs work on all rows of the page, such as decrypting or rendering them. That of a large page takes a turn as a scan.
+    ///
+    /// # Errors
+    /// 503 if its turn does not come in time.
+    pub(crate) async fn process<T>(&self, work: impl FnOnce() -> T) -> Result<T, Error> {
+        if self.is_large() { self.scanner.slice(work).await } else { Ok(work()) }
+    }
+
     /// Charges for `count` rows with a total of `bytes` when encoded.
     fn charge<R>(&self, count: usize, bytes: usize) -> Result<(), Error> {
         Ok(self.memory.grow_to(estimate::request(bytes) + count * size_of::<R>())?)
+    }
+
+    /// Charges for rows that a step has read and may not keep: just enough that a scan of large rows counts as a large page.
+    fn charge_passed(&self, bytes: usize) -> Result<(), Error> {
+        Ok(self.memory.grow_to(estimate::request(bytes.min(LARGE_PAGE_BYTES)))?)
     }
 
     /// Reads the page after `marker`. `fetch` reads rows in creation order.
@@ -211,34 +241,29 @@ impl Pager {
         keep: impl Fn(&R) -> bool,
         next: impl Fn(Option<&R>, usize) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
-        self.require_room().await?;
         let (mut rows, mut bytes, mut last_read, mut filtered) = (Vec::new(), 0, None, false);
         let step = || {
             let (had, missing) = (rows.len(), self.limit - rows.len());
-            let wanted = if filtered { BATCH_SIZE } else { BATCH_SIZE.min(missing) };
+            let size = if last_read.is_none() { FIRST_BATCH_SIZE } else { BATCH_SIZE };
+            let wanted = if filtered { size } else { size.min(missing) };
             let mut batch = next(last_read.as_ref().or(marker), wanted)?;
             let more = batch.len() == wanted;
             last_read = batch.last().filter(|_| more).cloned();
-            batch.retain(&keep);
+            self.charge_passed(batch.extract_if(.., |row| !keep(row)).map(|row| row.encoded_len()).sum())?;
             filtered |= batch.len() < wanted;
             batch.truncate(missing);
             let last = batch.iter().position(|row| {
                 bytes += row.encoded_len();
                 bytes >= PAGE_BYTES_MAX
             });
-            // Most pages are a single batch and rows are large, so avoid moving them.
-            if had == 0 {
-                rows = batch
-            } else {
-                rows.append(&mut batch)
-            }
+            rows.append(&mut batch);
             if let Some(last) = last {
                 rows.truncate(had + last + 1);
             }
             self.charge::<R>(rows.len(), bytes)?;
             Ok((last.is_some() || !more || rows.len() == self.limit).then_some(last.is_some()))
         };
-        self.cut = self.scanner.run(step).await?;
+        self.cut = self.scan(step).await?;
         Ok(rows)
     }
 
@@ -249,16 +274,16 @@ impl Pager {
         keep: impl Fn(&R) -> bool,
         fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
-        self.require_room().await?;
         let position = |row: &R| (row.column(&self.sort_key).unwrap_or(Key::None), row.serial());
         let behind = |one: &(Key, u64), other: &(Key, u64)| if self.descending { one < other } else { one > other };
         let after = marker.map(position);
         let mut kept = PageBuffer { rows: BTreeMap::new(), bytes: 0, end: None };
-        let mut page = lookup::Page::first(BATCH_SIZE);
+        let mut page = lookup::Page::first(FIRST_BATCH_SIZE);
         let step = || {
             let rows = fetch(&page)?;
-            let done = rows.len() < BATCH_SIZE;
-            page.after = rows.last().map(Row::serial);
+            let done = rows.len() < page.limit;
+            (page.after, page.limit) = (rows.last().map(Row::serial), BATCH_SIZE);
+            self.charge_passed(rows.iter().map(R::encoded_len).sum())?;
             for row in rows.into_iter().filter(&keep) {
                 let position = position(&row);
                 if after.as_ref().is_none_or(|after| behind(&position, after)) && kept.end.as_ref().is_none_or(|end| behind(end, &position))
@@ -269,20 +294,20 @@ impl Pager {
             self.charge::<R>(kept.rows.len(), kept.bytes)?;
             Ok(done.then_some(()))
         };
-        self.scanner.run(step).await?;
+        self.scan(step).await?;
         self.cut = kept.bytes >= PAGE_BYTES_MAX;
         let rows = kept.rows.into_values();
         Ok(if self.descending { rows.rev().collect() } else { rows.collect() })
     }
 
     /// Builds the response: the rows, mapped by `render`, and the link to the next page.
-    pub(crate) fn reply<'r, R: Row, T: Listed>(
+    pub(crate) async fn reply<'r, R: Row, T: Listed>(
         &self,
         call: &Call<'_>,
         rows: &'r [R],
         render: impl Fn(&'r R) -> T,
     ) -> Result<Reply<Listing<T>>, Error> {
-        listing::reply(rows.iter().map(&render), self.next(call, rows))
+        self.process(|| listing::reply(rows.iter().map(&render), self.next(call, rows))).await?
     }
 
     /// Returns the link to the next page, if and only if this page is full.

@@ -12,7 +12,7 @@
 use std::{convert::Infallible, marker::PhantomData};
 
 use axum::body::{Body, HttpBody};
-use http::{HeaderName, HeaderValue, Response, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
@@ -30,6 +30,9 @@ const SMALL: usize = 4 << 10;
 
 /// Bytes preallocated for a JSON body: enough for a typical object.
 pub(super) const INITIAL_BYTES: usize = 2 << 10;
+
+/// Room for the headers that the handler and the pipeline add.
+const USUAL_HEADERS: usize = 12;
 
 const REPLAYED: HeaderName = HeaderName::from_static("jeroboam-replayed");
 
@@ -95,7 +98,7 @@ impl<T, const STATUS: u16> Reply<T, STATUS> {
 
     /// Sets `ETag` to the object's revision.
     pub(crate) fn revision(self, revision: u64) -> Self {
-        self.with(header::ETAG, &format!("\"{revision}\""))
+        self.with(header::ETAG, &["\"", &revision.to_string(), "\""].concat())
     }
 
     /// Sets `Location`.
@@ -122,6 +125,7 @@ impl UntypedReply {
         let size = body.size_hint().exact().and_then(|size| usize::try_from(size).ok()).unwrap_or_default();
         let mut response = Response::new(body);
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        *response.headers_mut() = HeaderMap::with_capacity(USUAL_HEADERS);
         response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
         Self { response, size }
     }

@@ -75,7 +75,7 @@ pub(crate) async fn answer(app: Arc<Shared>, matched: Result<Matched, Error>, re
     let mut stamp = Stamp::None;
     let route = matched.as_ref().map_or("none", |matched| matched.route.path);
     let (uuid, span) = start_span(&app, &parts, matched.as_ref().ok());
-    let id = format!("req-{uuid}");
+    let id = ["req-", uuid.hyphenated().encode_lower(&mut Uuid::encode_buffer())].concat();
     let ids = Ids { own: &id, global: &global_id };
     let result = span.scope(serve(&app, &parts, body, matched, ids, &seen, &mut stamp)).await;
     let mut response = match result {
@@ -155,7 +155,8 @@ async fn serve(
     stamp: &mut Stamp,
 ) -> Result<UntypedReply, Error> {
     wire::check_framing(parts)?;
-    let (caller, admin) = admit(app, parts, &matched).await?;
+    let token = token(&parts.headers);
+    let (caller, admin) = admit(app, parts, token, &matched).await?;
     let public = matched.as_ref().is_ok_and(|matched| matches!(matched.route.form, Form::Public | Form::PublicVersioned));
     let holder = if public { Holder::Anonymous } else { Holder::of(&caller, admin) };
     let activity = parts.extensions.get::<Peer>().map(|peer| &peer.activity);
@@ -190,7 +191,7 @@ async fn serve(
         app: Arc::clone(app),
         admin,
         caller,
-        token: Secret::new(token(&parts.headers).unwrap_or_default()),
+        token: Secret::new(token.unwrap_or_default()),
         path: route.path,
         id: ids.own.to_owned(),
         global_id: ids.global.to_owned(),
@@ -200,7 +201,6 @@ async fn serve(
         query,
         options,
         headers: &parts.headers,
-        last_event: parts.headers.get("last-event-id").and_then(|id| id.to_str().ok()).map(str::to_owned),
         body,
         memory,
         deadline,
@@ -228,7 +228,7 @@ async fn serve(
 ///
 /// Public routes are exempt, because health checks use them. A source over its limit is served only on operator routes and only with an
 /// administrator's token; uncached tokens from it are validated at a low rate.
-async fn admit(app: &Shared, parts: &Parts, matched: &Result<Matched, Error>) -> Result<(Arc<Caller>, bool), Error> {
+async fn admit(app: &Shared, parts: &Parts, token: Option<&str>, matched: &Result<Matched, Error>) -> Result<(Arc<Caller>, bool), Error> {
     let route = matched.as_ref().ok().map(|matched| matched.route);
     if route.is_some_and(|route| route.path == crate::console::LOGIN_PATH) {
         app.guard.login(parts).inspect_err(|_| app.metrics.limited("source"))?;
@@ -247,7 +247,7 @@ async fn admit(app: &Shared, parts: &Parts, matched: &Result<Matched, Error>) ->
     if !route.is_some_and(|route| route.path.starts_with(OPERATORS)) {
         counted.map_err(rate_limited)?;
     }
-    let token = token(&parts.headers)?;
+    let token = token.ok_or_else(Error::unknown_caller)?;
     if counted.is_err() && !app.identity.knows(token) {
         app.guard.unknown_token(parts).map_err(rate_limited)?;
     }
@@ -266,10 +266,9 @@ async fn admit(app: &Shared, parts: &Parts, matched: &Result<Matched, Error>) ->
 }
 
 /// Returns the request's single token. Headers in which the client claims an identity are ignored.
-fn token(headers: &HeaderMap) -> Result<&str, Error> {
+fn token(headers: &HeaderMap) -> Option<&str> {
     let mut tokens = headers.get_all(TOKEN).iter();
-    let (Some(token), None) = (tokens.next(), tokens.next()) else { return Err(Error::unknown_caller()) };
-    token.to_str().map_err(|_| Error::unknown_caller())
+    tokens.next().filter(|_| tokens.next().is_none())?.to_str().ok()
 }
 
 /// Fails with 406 if the route returns JSON and the client does not accept it.

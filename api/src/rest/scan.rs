@@ -18,7 +18,7 @@ use tokio::{
 use crate::error::Error;
 
 /// The steps that run in place: enough for a page of 1,000 rows in an indexed order.
-const FIRST_STEPS: usize = 8;
+const FIRST_STEPS: usize = 9;
 
 /// The steps of a slice, a few milliseconds of work.
 const SLICE_STEPS: usize = 32;
@@ -71,25 +71,42 @@ impl Scanner {
     ///
     /// # Errors
     /// The error of `step`, or 503 at the deadline.
-    pub(crate) async fn run<T>(&self, mut step: impl FnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
-        let mut steps = |count: usize| (0..count).find_map(|_| step().transpose());
-        if let Some(result) = steps(FIRST_STEPS) {
+    pub(crate) async fn run<T>(&self, step: impl FnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
+        self.run_weighted(|| false, step).await
+    }
+
+    /// Like [`Self::run`], but while `is_heavy`, each step is a slice of its own: a hundred rows may be megabytes.
+    pub(crate) async fn run_weighted<T>(
+        &self,
+        is_heavy: impl Fn() -> bool,
+        mut step: impl FnMut() -> Result<Option<T>, Error>,
+    ) -> Result<T, Error> {
+        if let Some(result) = (0..FIRST_STEPS).take_while(|_| !is_heavy()).find_map(|_| step().transpose()) {
             return result;
         }
-        while Instant::now() < self.deadline {
-            let turn = async { (self.scans.queues[self.queue].lock().await, self.scans.slices.acquire().await) };
-            let Ok(turn) = timeout_at(self.deadline, turn).await else { break };
-            if let Some(result) = blocking(|| steps(SLICE_STEPS)) {
+        loop {
+            let steps = if is_heavy() { 1 } else { SLICE_STEPS };
+            if let Some(result) = self.slice(|| (0..steps).find_map(|_| step().transpose())).await? {
                 return result;
             }
-            drop(turn);
             // Lets the server notice a closed connection.
             tokio::task::yield_now().await;
         }
-        Err(Error::busy("reading this list took too long; sort it by id or name without a filter, or retry later"))
     }
 
-    /// Lets the other requests run before a step that parses or renders megabytes. A small request then waits for one such step, not for
+    /// Runs some milliseconds of work in the project's next turn, off the runtime's workers.
+    ///
+    /// # Errors
+    /// 503 at the deadline.
+    pub(crate) async fn slice<T>(&self, work: impl FnOnce() -> T) -> Result<T, Error> {
+        let turn = async { (self.scans.queues[self.queue].lock().await, self.scans.slices.acquire().await) };
+        match timeout_at(self.deadline, turn).await {
+            Ok(_turn) if Instant::now() < self.deadline => Ok(blocking(work)),
+            _ => Err(Error::busy("reading this list took too long; sort it by id or name without a filter, or retry later")),
+        }
+    }
+
+    /// Lets the other requests run before a step that parses megabytes. A small request then waits for one such step, not for
     /// all that arrived before it.
     pub(crate) async fn give_way(&self) {
         let _turn = timeout_at(self.deadline, self.scans.large_step.lock()).await;
@@ -137,6 +154,23 @@ mod tests {
             scanner(&Arc::default(), "a").run(step).await.unwrap()
         });
         assert_eq!(scan.await.unwrap(), Ok(()));
+    }
+
+    #[tokio::test]
+    async fn every_heavy_step_waits_for_a_turn() {
+        let scans = Arc::new(Scans { slices: Semaphore::new(1), ..Scans::default() });
+        let steps = std::sync::Mutex::new(String::new());
+        let scan = async |project: &'static str| {
+            let step = || {
+                let mut steps = steps.lock().unwrap();
+                steps.push_str(project);
+                Ok((steps.matches(project).count() == 3).then_some(()))
+            };
+            scanner(&scans, project).run_weighted(|| true, step).await.unwrap();
+        };
+        let held = scans.slices.acquire().await;
+        tokio::join!(biased; join_all(["a", "b"].map(scan)), async { steps.lock().unwrap().push('-'); drop(held) });
+        assert_eq!(*steps.lock().unwrap(), "-ababab");
     }
 
     #[tokio::test]

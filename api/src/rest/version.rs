@@ -81,14 +81,14 @@ fn number(text: &str) -> Option<u32> {
 /// Sets the version headers: the supported range and the version served. With `None`, the requested version is echoed.
 pub(crate) fn stamp(headers: &mut HeaderMap, version: Option<Version>, request: &HeaderMap) {
     const WORD: &str = "container-infrastructure-management";
-    headers.insert(HEADER_MIN, HeaderValue::from_static("container-infrastructure-management 1.1"));
-    headers.insert(HEADER_MAX, HeaderValue::from_static("container-infrastructure-management 1.14"));
-    headers.insert(header::VARY, HeaderValue::from_static("OpenStack-API-Version"));
+    headers.insert(HEADER_MIN, const { HeaderValue::from_static("container-infrastructure-management 1.1") });
+    headers.insert(HEADER_MAX, const { HeaderValue::from_static("container-infrastructure-management 1.14") });
+    headers.insert(header::VARY, const { HeaderValue::from_static("OpenStack-API-Version") });
     // Shared caches must not serve one caller's response to another.
-    headers.append(header::VARY, HeaderValue::from_static("X-Auth-Token"));
+    headers.append(header::VARY, const { HeaderValue::from_static("X-Auth-Token") });
     let value = match version {
-        Some(MIN) => Some(HeaderValue::from_static("container-infrastructure-management 1.1")),
-        Some(MAX) => Some(HeaderValue::from_static("container-infrastructure-management 1.14")),
+        Some(MIN) => Some(const { HeaderValue::from_static("container-infrastructure-management 1.1") }),
+        Some(MAX) => Some(const { HeaderValue::from_static("container-infrastructure-management 1.14") }),
         Some(version) => HeaderValue::try_from(format!("{WORD} {version}")).ok(),
         None => asked(request).and_then(|asked| HeaderValue::try_from(format!("{WORD} {asked}")).ok()),
     };

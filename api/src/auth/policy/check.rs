@@ -1,6 +1,8 @@
 //! The syntax tree of policy checks, and its evaluation.
 
-use std::{borrow::Cow, collections::BTreeMap, fmt};
+use std::{borrow::Cow, fmt};
+
+use rustc_hash::FxHashMap;
 
 use crate::auth::Caller;
 
@@ -9,8 +11,8 @@ pub(super) const DEPTH: usize = 32;
 /// The rule that stands in for undefined rules, if it is defined.
 pub(super) const FALLBACK: &str = "default";
 
-/// The checks by the names of their rules.
-pub(super) type Rules = BTreeMap<String, Check>;
+/// The checks by the names of their rules. Only the operator chooses those, so the hash need not resist collisions.
+pub(super) type Rules = FxHashMap<String, Check>;
 
 pub(super) fn find<'a>(rules: &'a Rules, name: &str) -> Option<&'a Check> {
     rules.get(name).or_else(|| rules.get(FALLBACK))

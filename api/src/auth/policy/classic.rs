@@ -3,13 +3,10 @@
 //! A policy file from 2015 must not leave open under the current names what it denies under the old ones. So an override of an old name
 //! also applies to the new name, unless the file sets that too. oslo.policy treats renamed rules the same way.
 
-use std::{
-    borrow::Cow,
-    collections::{BTreeMap, BTreeSet},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    check::Check,
+    check::{Check, Rules},
     defaults::{self, DEFAULTS},
 };
 
@@ -17,17 +14,13 @@ use super::{
 const WORDS: [(&str, &str, &str); 2] = [("/v1/bays", "cluster:", "bay:"), ("/v1/baymodels", "clustertemplate:", "baymodel:")];
 
 /// Returns the rule name for the request's API. Rules without a classic equivalent keep their name.
-pub(crate) fn rule<'r>(path: &str, rule: &'r str) -> Cow<'r, str> {
+pub(crate) fn rule<'r>(path: &str, rule: &'r str) -> &'r str {
     let word = WORDS.iter().find(|(of, ..)| path.starts_with(of));
-    let old = word.and_then(|(_, current, old)| Some(format!("{old}{}", rule.strip_prefix(current)?)));
-    match old.filter(|old| defaults::of(old).is_some()) {
-        Some(old) => Cow::Owned(old),
-        None => Cow::Borrowed(rule),
-    }
+    word.and_then(|(_, current, old)| defaults::of(&[old, rule.strip_prefix(current)?].concat())).map_or(rule, |old| old.name)
 }
 
 /// Returns the old name, new name and check of each rule that is overridden only under its old name.
-pub(super) fn renamed(written: &BTreeMap<String, Check>, usual: &BTreeMap<String, Check>) -> Vec<(String, String, Check)> {
+pub(super) fn renamed(written: &BTreeMap<String, Check>, usual: &Rules) -> Vec<(String, String, Check)> {
     let mut all = usual.clone();
     all.extend(written.clone());
     let pairs = DEFAULTS.iter().filter_map(|rule| {
@@ -41,7 +34,7 @@ pub(super) fn renamed(written: &BTreeMap<String, Check>, usual: &BTreeMap<String
 }
 
 /// Whether rule `from` refers to rule `to`, directly or indirectly.
-fn leads(rules: &BTreeMap<String, Check>, from: &str, to: &str) -> bool {
+fn leads(rules: &Rules, from: &str, to: &str) -> bool {
     let mut seen = BTreeSet::from([from]);
     let mut left = vec![from];
     while let Some(name) = left.pop() {

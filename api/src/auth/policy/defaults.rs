@@ -1,5 +1,9 @@
 //! The default policy: one rule per action, under Magnum's names.
 
+use std::sync::LazyLock;
+
+use rustc_hash::FxHashMap;
+
 use super::super::Caller;
 
 /// A default rule, which a policy file may override.
@@ -27,7 +31,8 @@ impl Rule {
 
 /// Returns the default rule with this name.
 pub(super) fn of(name: &str) -> Option<&'static Rule> {
-    DEFAULTS.binary_search_by(|rule| rule.name.cmp(name)).ok().and_then(|position| DEFAULTS.get(position))
+    static BY_NAME: LazyLock<FxHashMap<&str, &Rule>> = LazyLock::new(|| DEFAULTS.iter().map(|rule| (rule.name, rule)).collect());
+    BY_NAME.get(name).copied()
 }
 
 const fn who(name: &'static str, check: &'static str, what: &'static str) -> Rule {

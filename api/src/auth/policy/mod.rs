@@ -74,7 +74,7 @@ impl Policy {
         policy.warnings.extend(renamed.iter().map(|(old, new, _)| format!("rule {old} was renamed to {new}; its check applies to both")));
         policy.rules.extend(renamed.into_iter().map(|(_, new, check)| (new, check)));
         policy.rules.extend(written);
-        file::lint(&policy.rules, &mut policy.warnings);
+        file::lint(&BTreeMap::from_iter(policy.rules.clone()), &mut policy.warnings);
         policy.validate()?;
         Ok(policy)
     }
@@ -117,13 +117,13 @@ impl Policy {
 
     /// Returns the effective rules and their checks, sorted by name.
     pub fn rules(&self) -> impl Iterator<Item = (&str, String)> {
-        self.rules.iter().map(|(name, check)| (name.as_str(), check.to_string()))
+        BTreeMap::from_iter(&self.rules).into_iter().map(|(name, check)| (name.as_str(), check.to_string()))
     }
 
     /// Fails if the rules have a cycle, nest too deeply or take too many checks.
     fn validate(&self) -> Result<(), Error> {
         let mut verified = BTreeMap::new();
-        for name in self.rules.keys() {
+        for name in BTreeMap::from_iter(&self.rules).into_keys() {
             self.follow(name, &mut vec![name], &mut verified)?;
         }
         cost::check(&self.rules)

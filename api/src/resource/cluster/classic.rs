@@ -186,13 +186,13 @@ async fn respond<const STATUS: u16>(call: &Call<'_>, changed: &WriteResult) -> R
 /// `GET /v1/bays`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<BayRow<'static>>>, Error> {
     let (page, pager) = operations::list(call, "cluster:get_all", false).await?;
-    pager.reply(call, &page, |details| BayRow::new(call, details))
+    pager.reply(call, &page, |details| BayRow::new(call, details)).await
 }
 
 /// `GET /v1/bays/detail`
 pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<BayResponse<'static>>>, Error> {
     let (page, pager) = operations::list(call, "cluster:detail", true).await?;
-    pager.reply(call, &page, |details| BayResponse::new(call, details))
+    pager.reply(call, &page, |details| BayResponse::new(call, details)).await
 }
 
 /// `GET /v1/bays/{bay}`

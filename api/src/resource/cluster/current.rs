@@ -182,13 +182,13 @@ pub(super) fn faults(details: &ClusterDetails) -> Option<BTreeMap<&str, &str>> {
 /// `GET /v1/clusters`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<ClusterRow<'static>>>, Error> {
     let (page, pager) = operations::list(call, "cluster:get_all", false).await?;
-    pager.reply(call, &page, |details| ClusterRow::new(call, details))
+    pager.reply(call, &page, |details| ClusterRow::new(call, details)).await
 }
 
 /// `GET /v1/clusters/detail`
 pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<ClusterResponse<'static>>>, Error> {
     let (page, pager) = operations::list(call, "cluster:detail", true).await?;
-    pager.reply(call, &page, |details| ClusterResponse::new(call, details))
+    pager.reply(call, &page, |details| ClusterResponse::new(call, details)).await
 }
 
 /// `GET /v1/clusters/{cluster}`

@@ -84,7 +84,7 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, detail: bool) -> Result<(V
             |page: &NamePage<'_>| query::list_by_name(view, scope, page),
         )
         .await?;
-    Ok((ClusterDetails::page(view, rows, detail)?, pager))
+    Ok((pager.process(|| ClusterDetails::page(view, rows, detail)).await??, pager))
 }
 
 /// Returns a cluster that the caller may see, by id or name, and the view that it is from.
@@ -392,7 +392,7 @@ async fn read_back(call: &Call<'_>, applied: &Applied, before: ClusterDetails) -
 /// Returns the cluster as `command` would leave it.
 pub(crate) fn previewed(call: &Call<'_>, reading: &Reading, id: ClusterId, command: Command) -> Result<WriteResult, Error> {
     let (done, state) = dry_run::preview(call, &*reading.view, reading, command)?;
-    let (applied, cluster) = (Applied { done, index: reading.index, replayed: false }, query::by_id(&state, id)?);
+    let (applied, cluster) = (Applied { done, index: reading.index, replayed: false, wall_ms: None }, query::by_id(&state, id)?);
     let cluster = cluster.ok_or_else(|| Error::internal("a dry run produced no cluster"))?;
     let operation = match applied.operation() {
         Some(operation) => operation::query::by_id(&state, OperationId::new(operation))?,

@@ -113,13 +113,13 @@ fn reply<const STATUS: u16>(call: &Call<'_>, container: &Container) -> Result<Re
 /// `GET /v1/containers`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<ContainerRow<'static>>>, Error> {
     let (containers, pager) = operations::list(call, "container:get_all", call.query.get("bay_ident")).await?;
-    pager.reply(call, &containers, |container| ContainerRow::new(container, &call.base))
+    pager.reply(call, &containers, |container| ContainerRow::new(container, &call.base)).await
 }
 
 /// `GET /v1/containers/detail`
 pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<ContainerResponse<'static>>>, Error> {
     let (containers, pager) = operations::list(call, "container:detail", call.query.get("bay_ident")).await?;
-    pager.reply(call, &containers, |container| ContainerResponse::new(container, &call.base))
+    pager.reply(call, &containers, |container| ContainerResponse::new(container, &call.base)).await
 }
 
 /// `GET /v1/containers/{container}`

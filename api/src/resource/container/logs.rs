@@ -84,7 +84,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
         };
     }
 
-    let after = call.last_event.as_deref().or_else(|| call.query.get("after")).map(Cursor::parse).transpose()?;
+    let after = call.last_event().map(Cursor::parse).transpose()?;
     let since = after.map(|after| u32::try_from((after.time / NANOSECONDS).saturating_sub(1)).unwrap_or(u32::MAX));
     let request = LogsRequest { timestamps: true, since, tail: tail.filter(|_| after.is_none()), ..request };
     let relay = Relay::reserve(call, RULE, &container)?;

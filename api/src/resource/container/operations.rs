@@ -80,7 +80,8 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> 
             pager.select_where(marker.as_ref(), own, |page: &Page| query::of_cluster(view, cluster.id, page)).await?
         }
     };
-    let mut rows = rows.into_iter().map(|container| encrypt::decrypted(call, view, container)).collect::<Result<Vec<_>, _>>()?;
+    let decrypt = || rows.into_iter().map(|container| encrypt::decrypted(call, view, container)).collect::<Result<Vec<_>, _>>();
+    let mut rows = pager.process(decrypt).await??;
     drop(reading);
     if rows.len() <= REFRESH_MAX && !call.options.stale {
         let refreshes = rows.into_iter().map(|container| owner::refreshed(call, container));

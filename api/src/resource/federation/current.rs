@@ -95,13 +95,13 @@ fn accepted(changed: &WriteResult) -> Result<Accepted, Error> {
 /// `GET /v1/federations`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<FederationRow<'static>>>, Error> {
     let (federations, pager) = operations::list(call, "federation:get_all").await?;
-    pager.reply(call, &federations, |federation| FederationRow::new(federation, &call.base))
+    pager.reply(call, &federations, |federation| FederationRow::new(federation, &call.base)).await
 }
 
 /// `GET /v1/federations/detail`
 pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<FederationResponse<'static>>>, Error> {
     let (federations, pager) = operations::list(call, "federation:detail").await?;
-    pager.reply(call, &federations, |federation| FederationResponse::new(federation, &call.base))
+    pager.reply(call, &federations, |federation| FederationResponse::new(federation, &call.base)).await
 }
 
 /// `GET /v1/federations/{federation}`

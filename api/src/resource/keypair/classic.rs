@@ -85,13 +85,13 @@ fn reply<const STATUS: u16>(call: &Call<'_>, with_key: &KeyPairView) -> Result<R
 /// `GET /v1/x509keypairs`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<KeyPairRow<'static>>>, Error> {
     let (pairs, pager) = operations::list(call, "x509keypair:get_all").await?;
-    pager.reply(call, &pairs, |pair| KeyPairRow::new(pair, &call.base))
+    pager.reply(call, &pairs, |pair| KeyPairRow::new(pair, &call.base)).await
 }
 
 /// `GET /v1/x509keypairs/detail`
 pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<KeyPairResponse<'static>>>, Error> {
     let (pairs, pager) = operations::list(call, "x509keypair:detail").await?;
-    pager.reply(call, &pairs, |pair| KeyPairResponse::new(pair, &call.base))
+    pager.reply(call, &pairs, |pair| KeyPairResponse::new(pair, &call.base)).await
 }
 
 /// `GET /v1/x509keypairs/{keypair}`

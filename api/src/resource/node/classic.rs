@@ -74,13 +74,13 @@ fn reply<const STATUS: u16>(call: &Call<'_>, node: &Node) -> Result<Reply<NodeRe
 /// `GET /v1/nodes`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<NodeRow<'static>>>, Error> {
     let (nodes, pager) = operations::list(call, "node:get_all").await?;
-    pager.reply(call, &nodes, |node| NodeRow::new(node, &call.base))
+    pager.reply(call, &nodes, |node| NodeRow::new(node, &call.base)).await
 }
 
 /// `GET /v1/nodes/detail`
 pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<NodeResponse<'static>>>, Error> {
     let (nodes, pager) = operations::list(call, "node:detail").await?;
-    pager.reply(call, &nodes, |node| NodeResponse::new(node, &call.base))
+    pager.reply(call, &nodes, |node| NodeResponse::new(node, &call.base)).await
 }
 
 /// `GET /v1/nodes/{node}`

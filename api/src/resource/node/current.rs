@@ -65,5 +65,5 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<NodeResponse<'
         |uuid| nodes.iter().find(|node| node.id.uuid() == uuid).ok_or_else(|| Error::missing(format!("node {uuid} could not be found")));
     let marker = pager.marker.map(find).transpose()?;
     let page = pager.select(marker, |page| Ok(portion(&nodes, page))).await?;
-    pager.reply(call, &page, NodeResponse::from)
+    pager.reply(call, &page, NodeResponse::from).await
 }

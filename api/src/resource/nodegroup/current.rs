@@ -185,7 +185,7 @@ async fn accepted(call: &Call<'_>, result: WriteResult) -> Result<OrPlanned<Repl
 /// `GET /v1/clusters/{cluster}/nodegroups`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<NodeGroupRow<'static>>>, Error> {
     let (page, pager) = operations::list(call).await?;
-    pager.reply(call, &page, NodeGroupRow::new)
+    pager.reply(call, &page, NodeGroupRow::new).await
 }
 
 /// `GET /v1/clusters/{cluster}/nodegroups/{nodegroup}`

@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn taints_round_trip_through_json() {
-        let list = |text: &str| taints(Given::Set(Value::parse(text.as_bytes()).unwrap()));
+        let list = |text: &str| taints(Given::Set(Value::parse(text).unwrap()));
         let read = list(r#"[{"key":"a","value":"b","effect":"NoExecute"},{"key":"c","value":null,"effect":"NoSchedule"}]"#).unwrap();
         assert_eq!(taints(Given::Set(document(&read))).unwrap(), read);
         for (bad, status) in [

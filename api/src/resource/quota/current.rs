@@ -70,7 +70,7 @@ fn reply<const STATUS: u16>(found: &Found) -> Result<Reply<QuotaResponse<'static
 /// `GET /v1/quotas`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<QuotaResponse<'static>>>, Error> {
     let (quotas, pager) = operations::list(call, call.query.flag("all_tenants")?.unwrap_or(false)).await?;
-    pager.reply(call, &quotas, QuotaResponse::new)
+    pager.reply(call, &quotas, QuotaResponse::new).await
 }
 
 /// `GET /v1/quotas/{project}`

@@ -88,13 +88,13 @@ fn reply<const STATUS: u16>(call: &Call<'_>, template: &Template) -> Result<Repl
 /// `GET /v1/baymodels`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<BayModelRow<'static>>>, Error> {
     let (templates, pager) = operations::list(call, "clustertemplate:get_all").await?;
-    pager.reply(call, &templates, |template| BayModelRow::new(template, &call.base))
+    pager.reply(call, &templates, |template| BayModelRow::new(template, &call.base)).await
 }
 
 /// `GET /v1/baymodels/detail`
 pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<BayModelResponse<'static>>>, Error> {
     let (templates, pager) = operations::list(call, "clustertemplate:detail").await?;
-    pager.reply(call, &templates, |template| BayModelResponse::new(template, &call.base))
+    pager.reply(call, &templates, |template| BayModelResponse::new(template, &call.base)).await
 }
 
 /// `GET /v1/baymodels/{baymodel}`

@@ -61,7 +61,7 @@ fn reply<const STATUS: u16>(call: &Call<'_>, template: &Template) -> Result<Repl
 
 async fn listing(call: &Call<'_>, rule: &str) -> Result<Reply<Listing<TemplateResponse<'static>>>, Error> {
     let (templates, pager) = operations::list(call, rule).await?;
-    pager.reply(call, &templates, |template| TemplateResponse::new(template, &call.base))
+    pager.reply(call, &templates, |template| TemplateResponse::new(template, &call.base)).await
 }
 
 /// `GET /v1/clustertemplates`

@@ -98,7 +98,7 @@ pub(super) async fn create(call: &Call<'_>, id: Option<Uuid>, mut spec: Template
         // A replay must return its first outcome, even if the referenced resources are gone.
         let reading = call.read_newest().await?;
         if let Some(applied) = call.prior_outcome(&reading)? {
-            return read_back(call, &applied, Template::default()).await;
+            return read_back(call, &applied, None).await;
         }
     }
     validate_new(call, &spec).await?;
@@ -110,16 +110,17 @@ pub(super) async fn create(call: &Call<'_>, id: Option<Uuid>, mut spec: Template
     let id = TemplateId::new(id.unwrap_or_else(|| call.uuid()));
     let command = TemplateCreate { id, spec: spec.clone() };
     let applied = call.write(Command::TemplateCreate(command)).await?;
-    let created = Template {
+    let Some(created_ms) = applied.wall_ms else { return read_back(call, &applied, None).await };
+    let template = Template {
         id,
         revision: applied.done.revision,
         project_id: call.caller.project_id.clone(),
         user_id: call.caller.user_id.clone(),
         spec,
-        created_ms: call.app.handle.platform().wall.now_ms(),
+        created_ms,
         ..Template::default()
     };
-    read_back(call, &applied, created).await
+    Ok(WriteResult { template, replayed: false })
 }
 
 /// Updates a template. `change` computes the new spec from the current one, and runs again after a concurrent write.
@@ -134,7 +135,7 @@ pub(super) async fn update(
     loop {
         let reading = call.read_newest().await?;
         if let Some(applied) = call.prior_outcome(&reading)? {
-            return read_back(call, &applied, Template::default()).await;
+            return read_back(call, &applied, None).await;
         }
         let template = require_one(query::find(&*reading.view, ident(name), scope)?, NOUN, name)?;
         allow(call, "clustertemplate:update", &template)?;
@@ -160,9 +161,8 @@ pub(super) async fn update(
         let command = TemplateUpdate { id: template.id, expected_revision: template.revision, spec: spec.clone() };
         match call.write(Command::TemplateUpdate(command)).await {
             Ok(applied) => {
-                let updated_ms = Some(call.app.handle.platform().wall.now_ms());
-                let changed = Template { revision: applied.done.revision, spec, updated_ms, ..template };
-                return read_back(call, &applied, changed).await;
+                let changed = Template { revision: applied.done.revision, spec, updated_ms: applied.wall_ms, ..template };
+                return read_back(call, &applied, Some(&changed)).await;
             }
             Err(error) if call.should_retry(attempt, &error) => attempt += 1,
             Err(error) => return Err(error),
@@ -188,15 +188,15 @@ pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<bool, Error> {
 
 /// Reads the template after a write. If another request has changed or deleted it since, returns `written` instead; a replay always gets
 /// the current record.
-async fn read_back(call: &Call<'_>, applied: &Applied, written: Template) -> Result<WriteResult, Error> {
+async fn read_back(call: &Call<'_>, applied: &Applied, written: Option<&Template>) -> Result<WriteResult, Error> {
     let reading = call.read_after(applied.index).await?;
     let present = query::by_id(&*reading.view, TemplateId::new(applied.object()))?;
-    let template = match present {
-        Some(present) if applied.replayed || present.revision == applied.done.revision => present,
-        None if applied.replayed => {
+    let template = match (present, written.filter(|_| !applied.replayed)) {
+        (Some(present), written) if written.is_none() || present.revision == applied.done.revision => present,
+        (_, Some(written)) => written.clone(),
+        (_, None) => {
             return Err(Error::missing("the first attempt succeeded, and the template has since been deleted").replayed(true));
         }
-        _ => written,
     };
     Ok(WriteResult { template, replayed: applied.replayed })
 }

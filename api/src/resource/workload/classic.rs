@@ -231,13 +231,13 @@ fn reference<'c>(call: &'c Call<'_>) -> WorkloadRef<'c> {
 /// `GET /v1/<collection>`
 pub(crate) async fn list<K: KindFields>(call: &Call<'_>) -> Result<Reply<Listing<WorkloadRow<'static, K>>>, Error> {
     let (workloads, pager) = operations::list(call, K::COLLECTION, K::COLLECTION.rules.get_all, call.query.get("bay_ident")).await?;
-    pager.reply(call, &workloads, |workload| WorkloadRow::new(workload, &call.base))
+    pager.reply(call, &workloads, |workload| WorkloadRow::new(workload, &call.base)).await
 }
 
 /// `GET /v1/<collection>/detail`
 pub(crate) async fn detail<K: KindFields>(call: &Call<'_>) -> Result<Reply<Listing<WorkloadResponse<'static, K>>>, Error> {
     let (workloads, pager) = operations::list(call, K::COLLECTION, K::COLLECTION.rules.detail, call.query.get("bay_ident")).await?;
-    pager.reply(call, &workloads, |workload| WorkloadResponse::new(workload, &call.base))
+    pager.reply(call, &workloads, |workload| WorkloadResponse::new(workload, &call.base)).await
 }
 
 /// `GET /v1/<collection>/{id}` and `GET /v1/<collection>/{id}/{bay}`

@@ -77,7 +77,8 @@ pub(super) async fn list(
         return Ok((rows, pager));
     }
     // Only that list shows manifests.
-    Ok((rows.into_iter().map(|workload| encrypt::decrypted(call, view, workload)).collect::<Result<_, _>>()?, pager))
+    let decrypt = || rows.into_iter().map(|workload| encrypt::decrypted(call, view, workload)).collect::<Result<_, _>>();
+    Ok((pager.process(decrypt).await??, pager))
 }
 
 /// Finds a workload in the caller's project and checks `rule` on it.

@@ -361,7 +361,9 @@ impl Fields {
     /// Rejects fields that only the server sets.
     pub(crate) fn read_only(&mut self, keys: &[&str]) {
         for key in keys {
-            self.refuse(key, &format!("{key} is set by the server and cannot be given"));
+            if self.has(key) {
+                self.refuse(key, &format!("{key} is set by the server and cannot be given"));
+            }
         }
     }
 
@@ -400,7 +402,11 @@ fn shown(value: &Value) -> String {
 
 /// Truncates client input for use in a message.
 pub(crate) fn shortened(text: &str) -> &str {
-    match text.char_indices().nth(60) {
+    const CHARACTERS: usize = 60;
+    if text.len() <= CHARACTERS {
+        return text;
+    }
+    match text.char_indices().nth(CHARACTERS) {
         Some((end, _)) => text.get(..end).unwrap_or_default(),
         None => text,
     }

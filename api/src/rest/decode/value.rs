@@ -32,8 +32,8 @@ pub(crate) type Object = Vec<(String, Value)>;
 
 impl Value {
     /// Parses JSON. The error gives the position and the reason.
-    pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
-        let mut reader = serde_json::Deserializer::from_slice(text);
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let mut reader = serde_json::Deserializer::from_str(text);
         let value = Depth(DEPTH_MAX).deserialize(&mut reader).map_err(|error| error.to_string())?;
         reader.end().map_err(|error| error.to_string())?;
         Ok(value)
@@ -103,6 +103,10 @@ impl<'de> Visitor<'de> for Depth {
     fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
         Ok(Value::Float(value))
     }
+    /// A borrowed string has no escapes, and so no control characters.
+    fn visit_borrowed_str<E>(self, value: &'de str) -> Result<Value, E> {
+        Ok(Value::Text(value.to_owned()))
+    }
     fn visit_str<E: serde::de::Error>(self, value: &str) -> Result<Value, E> {
         self.visit_string(value.to_owned())
     }
@@ -125,8 +129,8 @@ impl<'de> Visitor<'de> for Depth {
         // Only the body itself gets room in advance, because it may hold very many empty objects.
         let mut object = Object::with_capacity(if self.0 == DEPTH_MAX { FEW_KEYS / 2 } else { 0 });
         let mut many: Option<HashSet<String>> = None;
-        while let Some(key) = entries.next_key::<String>()? {
-            checked(&key)?;
+        while let Some(key) = entries.next_key_seed(Depth(0))? {
+            let Value::Text(key) = key else { return Err(A::Error::custom("a key must be a string")) };
             let twice = match &mut many {
                 Some(keys) => !keys.insert(key.clone()),
                 None => object.iter().any(|(other, _)| *other == key),
@@ -150,7 +154,7 @@ mod tests {
 
     #[test]
     fn keeps_order_and_kinds() {
-        let value = Value::parse(br#"{"b": 1, "a": [null, true, 1.5, "x"], "c": {}}"#).unwrap();
+        let value = Value::parse(r#"{"b": 1, "a": [null, true, 1.5, "x"], "c": {}}"#).unwrap();
         let Value::Map(object) = value else { panic!("not an object") };
         assert_eq!(object.iter().map(|(key, _)| key.as_str()).collect::<Vec<_>>(), ["b", "a", "c"]);
         assert_eq!(object[0].1, Value::Integer(1));
@@ -169,21 +173,21 @@ mod tests {
             r#""\ud800""#,
             "",
         ] {
-            assert!(Value::parse(text.as_bytes()).is_err(), "{text}");
+            assert!(Value::parse(text).is_err(), "{text}");
         }
-        assert!(Value::parse(b"\"\xff\"").is_err());
+        assert!(super::super::json(b"\"\xff\"").is_err());
         for count in FEW_KEYS - 1..FEW_KEYS + 3 {
             let many: String = (0..count).map(|n| format!("\"k{n}\":1,")).collect();
-            assert!(Value::parse(format!("{{{many}\"k3\":2}}").as_bytes()).is_err());
-            assert!(Value::parse(format!("{{{many}\"k{count}\":2}}").as_bytes()).is_ok());
+            assert!(Value::parse(format!("{{{many}\"k3\":2}}").as_str()).is_err());
+            assert!(Value::parse(format!("{{{many}\"k{count}\":2}}").as_str()).is_ok());
         }
     }
 
     #[test]
     fn depth_is_bounded() {
-        assert!(Value::parse(format!("{}{}", "[".repeat(64), "]".repeat(64)).as_bytes()).is_ok());
-        assert!(Value::parse(format!("{}{}", "[".repeat(65), "]".repeat(65)).as_bytes()).is_err());
-        assert!(Value::parse("[".repeat(100_000).as_bytes()).is_err());
-        assert!(Value::parse("{\"a\":".repeat(100_000).as_bytes()).is_err());
+        assert!(Value::parse(format!("{}{}", "[".repeat(64), "]".repeat(64)).as_str()).is_ok());
+        assert!(Value::parse(format!("{}{}", "[".repeat(65), "]".repeat(65)).as_str()).is_err());
+        assert!(Value::parse("[".repeat(100_000).as_str()).is_err());
+        assert!(Value::parse("{\"a\":".repeat(100_000).as_str()).is_err());
     }
 }

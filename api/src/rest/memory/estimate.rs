@@ -26,12 +26,12 @@ pub(crate) const fn request(bytes: usize) -> usize {
 /// The nodes of the tree that `text` parses to. Punctuation in strings counts too, and so do escapes, because a string may hold a Python
 /// literal that is parsed in turn.
 pub(crate) fn tree(text: &[u8]) -> usize {
-    let node = |byte: &u8| match byte {
-        b'[' | b'{' | b'(' | b'\\' => CONTAINER,
-        b',' => MEMBER,
-        _ => 0,
+    // Sums that fit a byte, and comparisons without a branch, let the compiler count many bytes at once.
+    let nodes = |chunk: &[u8]| {
+        let count = |wanted: u8| usize::from(chunk.iter().fold(0_u8, |count, byte| count.wrapping_add(u8::from(*byte == wanted))));
+        (count(b'[') + count(b'{') + count(b'(') + count(b'\\')) * CONTAINER + count(b',') * MEMBER
     };
-    text.iter().map(node).sum::<usize>().min(text.len().saturating_mul(TREE_PER_BYTE))
+    text.chunks(224).map(nodes).sum::<usize>().min(text.len().saturating_mul(TREE_PER_BYTE))
 }
 
 /// The tree of a manifest. YAML needs no punctuation for a node, and an alias copies a whole subtree.
@@ -74,7 +74,7 @@ mod tests {
         let (lists, objects) = ("[".repeat(60) + "0" + &"]".repeat(60), "{\"\":".repeat(60) + "0" + &"}".repeat(60));
         for element in ["0", "\"a\"", "[0]", "{\"\":0}", &lists, &objects] {
             let text = format!("[{}]", vec![element; 1025].join(","));
-            let (estimated, real) = (request(text.len()) + tree(text.as_bytes()), allocated(&Value::parse(text.as_bytes()).unwrap()));
+            let (estimated, real) = (request(text.len()) + tree(text.as_bytes()), allocated(&Value::parse(&text).unwrap()));
             assert!(estimated >= real, "{element}: {estimated} < {real}");
         }
     }

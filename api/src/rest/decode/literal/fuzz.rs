@@ -135,7 +135,7 @@ proptest! {
             let (depth, size) = measure(value);
             prop_assert!(depth <= DEPTH_MAX && size <= text.len() + 1, "depth {}, size {}", depth, size);
         }
-        if let Ok(json) = Value::parse(text.as_bytes()) {
+        if let Ok(json) = Value::parse(&text) {
             prop_assert!(ours.as_ref().is_some_and(|ours| same(ours, &json)), "{:?} is not {:?}", ours, json);
         }
     }
