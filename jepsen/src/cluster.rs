@@ -25,7 +25,7 @@ use std::{
 };
 
 pub use config::Certificate;
-use config::Entry;
+pub(crate) use config::Entry;
 pub use console::{Console, StatusText};
 use itertools::Itertools;
 use serde_json::Value;
@@ -79,8 +79,10 @@ pub struct Settings {
 /// A host for one member.
 #[derive(Clone, Debug)]
 pub struct Placement {
-    /// The host's address. The member has all of its ports to itself.
+    /// The host's address.
     pub address: Ipv4Addr,
+    /// The ports of the REST API and for peers.
+    pub ports: [u16; 2],
     /// The command prefix that executes a program on the host.
     pub launcher: Vec<String>,
     /// Additional environment variables of the member.
@@ -194,17 +196,24 @@ impl Cluster {
     /// Like [`Self::add`], with a ticket from [`Self::invite`].
     pub async fn admit(&mut self, ticket: JoinTicket, joins: Joins) -> Result<String, Error> {
         let first = ticket.token.is_none();
-        let name = format!("n{}", ticket.number);
-        let mut member = self.make(&name, ticket.number)?;
-        member.use_certificate(self.certify(ticket.number).await?)?;
-        self.configure(&member, &ticket.token.map_or(Entry::Bootstrap, |token| Entry::Token(token, joins)))?;
-        member.spawn(&[])?;
-        self.members.push(member);
-        self.publish();
-        self.serving(&name, START).await?;
+        let tls = self.certify(ticket.number).await?;
+        let name = self.enroll(ticket.number, tls, &ticket.token.map_or(Entry::Bootstrap, |token| Entry::Token(token, joins)))?;
+        self.restart(&name).await?;
         if !first && joins == Joins::AsVoter {
             self.voting(&name, START).await?;
         }
+        Ok(name)
+    }
+
+    /// Configures a member on the next host, in place of any with its number, and returns its name. Does not start it.
+    pub(crate) fn enroll(&mut self, number: u64, tls: PathBuf, entry: &Entry) -> Result<String, Error> {
+        let name = format!("n{number}");
+        let mut member = self.make(&name, number)?;
+        member.use_certificate(tls)?;
+        self.configure(&member, entry)?;
+        self.members.retain(|one| one.number != number);
+        self.members.push(member);
+        self.publish();
         Ok(name)
     }
 
@@ -222,7 +231,7 @@ impl Cluster {
         // The panic's location is enough. Symbolizing a backtrace of the large binary takes a member seconds.
         let mut environment = [vec![("RUST_BACKTRACE".to_owned(), "0".to_owned())], self.variables()].concat();
         if let Some(host) = self.settings.placements.pop_front() {
-            (process.address, process.peer) = (format!("{}:9511", host.address), format!("{}:{PEER_PORT}", host.address));
+            [process.address, process.peer] = host.ports.map(|port| format!("{}:{port}", host.address));
             process.data = host.data;
             process.program.set_launcher(host.launcher);
             environment.extend(host.environment);
@@ -379,6 +388,11 @@ impl Cluster {
     /// Takes a member out of the cluster, ends its process and forgets it.
     pub async fn remove(&mut self, name: &str) -> Result<(), Error> {
         self.on("remove", name).await?;
+        self.forget(name).await
+    }
+
+    /// Ends a member's process and forgets it, without telling the others.
+    pub(crate) async fn forget(&mut self, name: &str) -> Result<(), Error> {
         let member = self.member(name)?;
         if member.program.is_running() {
             // A removed member may already have exited.

@@ -13,8 +13,8 @@ use jepsen::{
     Error, RandomSource, Verdict,
     chaos::{
         Options, authorities, balancer, calls, churn, clients, cloud, containers, durability, failover, faults, find_binary, fuzz, hang,
-        kubernetes, linearizable, local, matrix, membership, pairs, quick, race, rolling, scale, secrets, stacks, storm, swarm, upgrade,
-        volumes,
+        kubernetes, linearizable, local, matrix, membership, pairs, procedures, quick, race, rolling, scale, secrets, stacks, storm, swarm,
+        upgrade, volumes,
     },
     history,
     report::Summary,
@@ -68,6 +68,8 @@ enum Campaign {
     Linearizable(linearizable::Plan),
     /// Change the membership under write load: 3 to 5 to 3 voters, learners, a removed leader, a wiped and a lagging member
     Membership(membership::Plan),
+    /// Follow each procedure of the operator's manual, and kill a member, the leader, all members or the command at each step
+    Procedures(procedures::Plan),
     /// Kill a bay's owner at random points of the container lifecycle; compare the API with Docker
     Containers(containers::Plan),
     /// Check that volume data survives a kill of the bay's owner and the takeover
@@ -216,6 +218,7 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
         Campaign::Durability(plan) => durability::run(options, *plan).await,
         Campaign::Linearizable(plan) => linearizable::run(options, *plan).await,
         Campaign::Membership(plan) => membership::run(options, *plan).await,
+        Campaign::Procedures(plan) => procedures::run(options, plan).await,
         Campaign::Containers(plan) => containers::run(options, *plan).await,
         Campaign::Volumes(plan) => volumes::run(options, *plan).await,
         Campaign::Race(plan) => race::run(options, *plan).await,

@@ -9,6 +9,7 @@
 //!   [`scale`], [`balancer`], [`pairs`], [`clients`], [`stacks`], [`calls`], [`fuzz`], [`kubernetes`], [`volumes`], [`swarm`], [`secrets`],
 //!   [`authorities`], [`local`], [`cloud`], [`upgrade`]: one campaign each.
 //! * [`matrix`]: every fault point with every fault.
+//! * [`procedures`]: every procedure of the operator's manual, interrupted at every step.
 //! * [`faults`]: seeded and scripted network, disk and clock faults on the testbed.
 //! * [`quick`]: short samples of some campaigns.
 
@@ -35,6 +36,7 @@ mod openstack;
 pub mod outage;
 pub(crate) mod outside;
 pub mod pairs;
+pub mod procedures;
 pub mod quick;
 pub mod race;
 pub mod rolling;

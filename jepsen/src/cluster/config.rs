@@ -16,7 +16,7 @@ const DISCOVERY_PORT: u16 = 9513;
 
 /// What a member does when its data directory is empty.
 #[derive(Clone, Debug)]
-pub(super) enum Entry {
+pub(crate) enum Entry {
     Bootstrap,
     Token(String, Joins),
     Discovery,
@@ -85,7 +85,12 @@ impl Cluster {
 
     /// Replaces a member's join token with `bootstrap = true`, from its next start on.
     pub fn set_bootstrap(&self, name: &str) -> Result<(), Error> {
-        self.configure(self.find(name)?, &Entry::Bootstrap)
+        self.set_entry(name, &Entry::Bootstrap)
+    }
+
+    /// Changes what a member does with an empty data directory, from its next start on.
+    pub(crate) fn set_entry(&self, name: &str, entry: &Entry) -> Result<(), Error> {
+        self.configure(self.find(name)?, entry)
     }
 
     /// Switches all members to discovery, from their next start on. Each must have a host of its own.

@@ -77,7 +77,7 @@ impl Cluster {
     async fn start_new_group(&mut self, name: &str) -> Result<(), Error> {
         let directory = self.certify(self.find(name)?.number).await?;
         self.member(name)?.use_certificate(directory)?;
-        self.configure(self.find(name)?, &Entry::Nothing)?;
+        self.set_entry(name, &Entry::Nothing)?;
         self.restart(name).await
     }
 }

@@ -100,6 +100,8 @@ impl Endpoint {
     pub fn new(name: &str, base: &str, token: &str) -> Result<Self, Error> {
         let client = Client::builder()
             .no_proxy()
+            // Members are reached by plain HTTP, and loading the host's CA certificates for each of them is slow.
+            .tls_certs_only([])
             .connect_timeout(Duration::from_millis(500))
             // A pooled connection to a member that died is found out at the next use anyway.
             .pool_idle_timeout(Duration::from_secs(5))

@@ -11,7 +11,7 @@ use nix::{errno::Errno, fcntl::posix_fallocate, sys::statvfs::statvfs};
 use super::{Network, ShimControl};
 use crate::{
     Error,
-    cluster::Placement,
+    cluster::{PEER_PORT, Placement},
     process::{Disk, run_tool, tool},
 };
 
@@ -60,7 +60,7 @@ impl Host {
             // Unlike a cgroup, this limit ends with the process. It is stricter, because it also counts memory that was never touched.
             launcher.extend([tool("prlimit").display().to_string(), format!("--data={bytes}")]);
         }
-        Placement { address: self.address, launcher, environment: self.shim.environment(shim), data: self.data() }
+        Placement { address: self.address, ports: [9511, PEER_PORT], launcher, environment: self.shim.environment(shim), data: self.data() }
     }
 
     fn namespace_option(&self) -> String {

@@ -10,7 +10,7 @@ mod delay;
 mod host;
 mod network;
 pub mod sandbox;
-mod shim;
+pub(crate) mod shim;
 
 use std::{
     fs,

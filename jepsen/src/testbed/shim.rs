@@ -38,7 +38,7 @@ pub struct ShimControl {
 }
 
 /// Compiles the library in `directory` and returns its path.
-pub(super) async fn compile(directory: &Path) -> Result<PathBuf, Error> {
+pub(crate) async fn compile(directory: &Path) -> Result<PathBuf, Error> {
     let (source, library) = (directory.join("shim.c"), directory.join("shim.so"));
     fs::write(&source, SOURCE).map_err(Error::file("write", &source))?;
     run_tool("cc", &["-shared", "-fPIC", "-o", &library.display().to_string(), &source.display().to_string(), "-ldl", "-lpthread"]).await?;
@@ -46,14 +46,14 @@ pub(super) async fn compile(directory: &Path) -> Result<PathBuf, Error> {
 }
 
 impl ShimControl {
-    pub(super) fn create(path: PathBuf) -> Result<Self, Error> {
+    pub(crate) fn create(path: PathBuf) -> Result<Self, Error> {
         let file = File::create_new(&path).map_err(Error::file("create", &path))?;
         file.set_len(FIELDS * FIELD_BYTES).map_err(Error::file("resize", &path))?;
         Ok(Self { path, file })
     }
 
     /// The environment that puts a process under this file's control.
-    pub(super) fn environment(&self, library: &Path) -> Vec<(String, String)> {
+    pub(crate) fn environment(&self, library: &Path) -> Vec<(String, String)> {
         let variables = [("LD_PRELOAD", library), ("CHAOS_SHIM_CONTROL", &self.path)];
         variables.map(|(name, path)| (name.to_owned(), path.display().to_string())).to_vec()
     }

@@ -61,6 +61,17 @@ impl Creates {
         load.add(self.clone().arrive(prefix.to_owned(), rate, rng, load.stop_signal()));
     }
 
+    /// Adds a client that waits for each response and then pauses, so that requests cannot pile up in a long outage.
+    pub fn run_serially(self, load: &mut Load, prefix: String, pause: Duration, mut rng: RandomSource) {
+        let stop = load.stop_signal();
+        load.add(async move {
+            for number in (1..).take_while(|_| !stop.is_cancelled()) {
+                self.clone().one(format!("{prefix}-{number}"), number, rng.key(), false).await;
+                sleep(pause).await;
+            }
+        });
+    }
+
     async fn arrive(self, prefix: String, rate: u64, mut rng: RandomSource, stop: Stop) {
         let mut tick = interval(Duration::from_nanos(1_000_000_000 / rate.max(1)));
         tick.set_missed_tick_behavior(MissedTickBehavior::Burst);

@@ -16,8 +16,10 @@ use crate::{
 };
 
 /// These compare times with targets, or write at a fixed rate, which piles up retries on a busy machine. Each has it to itself.
-/// `clients` needs both cores for Python, and takes several times as long beside the lanes' many processes.
-const ALONE: &[&str] = &["scale", "clients", "hang", "storm", "scenarios", "churn", "rolling", "failover", "durability", "membership"];
+/// `clients` needs both cores for Python, and takes several times as long beside the lanes' many processes. `procedures` fills both cores
+/// with several groups.
+const ALONE: &[&str] =
+    &["scale", "clients", "hang", "storm", "scenarios", "churn", "rolling", "failover", "durability", "membership", "procedures"];
 
 /// The others mostly wait for leases and timeouts, so they run side by side. Only one lane may use the Docker Engine.
 const LANES: [(&str, &[&str]); 3] = [
@@ -69,12 +71,20 @@ fn campaign(arguments: &[&str]) -> Result<()> {
     if arguments.contains(&"clients") || arguments.contains(&"kubernetes") {
         services.push(kubernetes.up(false)?);
     }
+    let previous = arguments.contains(&"procedures") && !arguments.iter().any(|word| word.starts_with("--previous"));
+    let previous = previous.then(previous_for_procedures).transpose()?;
     let programs = cache("chaos");
     cmd!("{programs}/chaos --jeroboam {programs}/jeroboam {arguments...}")
+        .args(previous)
         .envs(&variables)
         .envs(&kubernetes.variables())
         .limit(6 * 3600)
         .run()
+}
+
+/// Returns the option that names a release with a lower cluster version, so that `upgrade finalize` has something to do.
+pub(super) fn previous_for_procedures() -> Result<String> {
+    Ok(format!("--previous={}", cargo::previous("bbea2ef")?))
 }
 
 fn all(checkpoint: &Checkpoint) -> Result<()> {
