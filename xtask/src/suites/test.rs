@@ -110,6 +110,10 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     steps.run("combined faults: registers, 7 members", || campaign("faults --seeds 0..3 --members 7"))?;
     // Always the same cells, so that the result does not depend on luck; `make chaos` runs all of them.
     steps.run("crash matrix: 40 cells", || cmd!("{chaos} matrix --sample 40 --seed 40").run())?;
+    steps.run("interrupted procedures: 60 cases", || {
+        let (member, previous) = (release()?, super::chaos::previous_for_procedures()?);
+        cmd!("{chaos} --jeroboam {member} procedures --sample 60 --seed 60 {previous}").run()
+    })?;
     steps.run("the node image in QEMU", virtual_machine::run)?;
     steps.run("a kubeadm cluster on the test cloud", integrations::kubeadm)?;
     // Last, because its services stay in Keystone's catalog. The conformance suites use them too, and install OpenTofu for the import.
