@@ -57,7 +57,7 @@ pub(super) enum Action {
     Install(Release),
     /// Starts the member, and waits until it has applied an entry. A new member has then only begun to catch up.
     Start,
-    /// Waits until the member has applied the first part of the [`Traffic::Backlog`].
+    /// Waits until the member has applied the first part of the [`Traffic::Backlog`]. That may take no time, so kills come only after it.
     Replay,
     /// Sends SIGTERM, and waits for the exit.
     Stop,
@@ -120,15 +120,7 @@ impl Action {
     pub(super) fn involves_members(self) -> bool {
         matches!(
             self,
-            Self::Run(_)
-                | Self::Local(_)
-                | Self::Invite
-                | Self::Lead
-                | Self::Start
-                | Self::Replay
-                | Self::Stop
-                | Self::StopAll
-                | Self::Await(_)
+            Self::Run(_) | Self::Local(_) | Self::Invite | Self::Lead | Self::Start | Self::Stop | Self::StopAll | Self::Await(_)
         )
     }
 }
