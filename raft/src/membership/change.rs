@@ -444,10 +444,11 @@ async fn hand_over(core: &Arc<MemberCore>, view: &MembershipView, to: Option<Mem
 /// Ends a term whose transfer has failed. Its leader refuses writes, while its read-index rounds keep the followers from electing another.
 async fn resign_after(core: Arc<MemberCore>, term: u64, limit: Duration) {
     let mut leadership = core.shared.liveness.leadership.subscribe();
-    if tokio::time::timeout(limit, leadership.wait_for(|current| current.term != term)).await.is_err() {
+    let own = core.shared.identity.member;
+    if tokio::time::timeout(limit, leadership.wait_for(|current| (current.term, current.leader) != (term, Some(own)))).await.is_err() {
         tracing::warn!(term, "the leadership transfer has failed; stepping down");
         // If Raft has stopped, the task that watches it stops the member.
-        raise_vote(&core, LeaderId { term: term + 1, node_id: core.shared.identity.member.0 }).await.unwrap_or(());
+        raise_vote(&core, LeaderId { term: term + 1, node_id: own.0 }).await.unwrap_or(());
     }
 }
 
