@@ -271,6 +271,7 @@ fn cors_allows_configured_origins() {
     };
     let allowed = preflight("https://dashboard.example");
     assert_eq!(header(&allowed, "access-control-allow-origin"), Some("https://dashboard.example"), "{allowed}");
+    assert_eq!(header(&allowed, "vary"), Some("origin, access-control-request-method, access-control-request-headers"));
     assert!(header(&allowed, "access-control-allow-headers").is_some_and(|names| names.contains("x-auth-token")), "{allowed}");
     assert_eq!(header(&preflight("https://evil.example"), "access-control-allow-origin"), None);
     // This is handled before routing, and still leaves no bytes that could be taken for another request.

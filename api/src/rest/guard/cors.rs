@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, Method, header};
-use tower_http::cors::{AllowOrigin, Any, CorsLayer};
+use tower_http::cors::{AllowOrigin, Any, CorsLayer, preflight_request_headers};
 
 /// The time for which a browser may cache a preflight response.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(600);
@@ -55,7 +55,9 @@ pub(crate) fn layer(origins: &[String]) -> Option<CorsLayer> {
     let layer =
         CorsLayer::new().allow_methods(methods).allow_headers(ALLOWED_HEADERS).expose_headers(EXPOSED_HEADERS).max_age(PREFLIGHT_MAX_AGE);
     let all = known.iter().any(|origin| origin == "*");
-    Some(if all { layer.allow_origin(Any) } else { layer.allow_origin(AllowOrigin::list(known)) })
+    let layer = if all { layer.allow_origin(Any) } else { layer.allow_origin(AllowOrigin::list(known)) };
+    // Released responses name all three headers, even those on which they do not depend.
+    Some(layer.vary(Vec::from_iter(preflight_request_headers())))
 }
 
 #[cfg(test)]
