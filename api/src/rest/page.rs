@@ -21,7 +21,7 @@ use crate::{
         listing::{self, Listed, Listing},
         memory::{Charge, estimate},
         reply::Reply,
-        scan::Scanner,
+        scan::{PageLock, Scanner},
     },
 };
 
@@ -100,6 +100,8 @@ pub(crate) struct Pager {
     /// Whether the page ended early because of its size.
     cut: bool,
     scanner: Scanner,
+    /// Held until the page is rendered.
+    _lock: PageLock,
     memory: Arc<Charge>,
 }
 
@@ -124,7 +126,7 @@ impl Pager {
             Some("desc") => true,
             Some(_) => return Err(Error::invalid("sort_dir must be asc or desc")),
         };
-        Ok(Self { limit, marker, sort_key, descending, cut: false, scanner: call.scanner(), memory: Arc::clone(&call.memory) })
+        Ok(Self { limit, marker, sort_key, descending, cut: false, _lock: None, scanner: call.scanner(), memory: Arc::clone(&call.memory) })
     }
 
     /// A project that already holds large pages needs room for a whole page before any row is read. Otherwise each of its refusals would
@@ -137,7 +139,7 @@ impl Pager {
     }
 
     /// Runs the steps that read a page.
-    async fn scan<T>(&self, mut step: impl FnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
+    async fn scan<T>(&self, mut step: impl FnMut() -> Result<Option<T>, Error>) -> Result<(T, PageLock), Error> {
         let mut is_first = true;
         // The room is checked in the first step, because other lists of the project may take it while this one waits for its turn.
         let step = || if std::mem::take(&mut is_first) { self.require_room().and_then(|()| step()) } else { step() };
@@ -263,7 +265,7 @@ impl Pager {
             self.charge::<R>(rows.len(), bytes)?;
             Ok((last.is_some() || !more || rows.len() == self.limit).then_some(last.is_some()))
         };
-        self.cut = self.scan(step).await?;
+        (self.cut, self._lock) = self.scan(step).await?;
         Ok(rows)
     }
 
@@ -294,7 +296,7 @@ impl Pager {
             self.charge::<R>(kept.rows.len(), kept.bytes)?;
             Ok(done.then_some(()))
         };
-        self.scan(step).await?;
+        ((), self._lock) = self.scan(step).await?;
         self.cut = kept.bytes >= PAGE_BYTES_MAX;
         let rows = kept.rows.into_values();
         Ok(if self.descending { rows.rev().collect() } else { rows.collect() })
@@ -419,7 +421,8 @@ mod tests {
         loop {
             let scanner = Scanner::new(Default::default(), "", tokio::time::Instant::now() + std::time::Duration::from_secs(60));
             let memory = Arc::new(Charge::new(&Arc::new(Budget::new(1 << 30)), Holder::Project(1)));
-            let mut pager = Pager { limit, marker: None, sort_key: sort_key.to_owned(), descending, cut: false, scanner, memory };
+            let mut pager =
+                Pager { limit, marker: None, sort_key: sort_key.to_owned(), descending, cut: false, _lock: None, scanner, memory };
             let mut named = pager.clone();
             let fetch = |page: &lookup::Page| fetch(all.to_vec(), page);
             let rows = runtime.block_on(pager.select_where(marker.as_ref(), keep, fetch)).unwrap();

@@ -11,7 +11,7 @@ use std::{
 
 use raft::platform::blocking;
 use tokio::{
-    sync::{Mutex, Semaphore},
+    sync::{Mutex, OwnedMutexGuard, Semaphore},
     time::{Instant, timeout_at},
 };
 
@@ -29,10 +29,14 @@ const QUEUES: usize = 256;
 /// Concurrent reads of the whole state, which only operators request.
 const WHOLE_READS: usize = 2;
 
+/// Keeps the project's next large page waiting.
+pub(crate) type PageLock = Option<Arc<OwnedMutexGuard<()>>>;
+
 /// The turns of one member's scans.
 #[derive(Debug)]
 pub(crate) struct Scans {
     queues: [Mutex<()>; QUEUES],
+    pages: [Arc<Mutex<()>>; QUEUES],
     slices: Semaphore,
     whole_reads: Semaphore,
     large_step: Mutex<()>,
@@ -45,6 +49,7 @@ impl Default for Scans {
         let slices = Semaphore::new((cores / 2).clamp(1, 16));
         Self {
             queues: std::array::from_fn(|_| Mutex::new(())),
+            pages: std::array::from_fn(|_| Arc::default()),
             slices,
             whole_reads: Semaphore::new(WHOLE_READS),
             large_step: Mutex::new(()),
@@ -72,23 +77,31 @@ impl Scanner {
     /// # Errors
     /// The error of `step`, or 503 at the deadline.
     pub(crate) async fn run<T>(&self, step: impl FnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
-        self.run_weighted(|| false, step).await
+        Ok(self.run_weighted(|| false, step).await?.0)
     }
 
     /// Like [`Self::run`], but while `is_heavy`, each step is a slice of its own: a hundred rows may be megabytes.
+    ///
+    /// A project's heavy scans also wait for each other, until the returned lock is dropped or a scan turns out to be long. If they all
+    /// took turns, each would hold a part of its page, and most would be refused for lack of memory.
     pub(crate) async fn run_weighted<T>(
         &self,
         is_heavy: impl Fn() -> bool,
         mut step: impl FnMut() -> Result<Option<T>, Error>,
-    ) -> Result<T, Error> {
+    ) -> Result<(T, PageLock), Error> {
         if let Some(result) = (0..FIRST_STEPS).take_while(|_| !is_heavy()).find_map(|_| step().transpose()) {
-            return result;
+            return Ok((result?, None));
         }
+        let pages = Arc::clone(&self.scans.pages[self.queue]);
+        let mut lock = if is_heavy() { timeout_at(self.deadline, pages.lock_owned()).await.ok().map(Arc::new) } else { None };
+        let mut slices = 0;
         loop {
             let steps = if is_heavy() { 1 } else { SLICE_STEPS };
             if let Some(result) = self.slice(|| (0..steps).find_map(|_| step().transpose())).await? {
-                return result;
+                return Ok((result?, lock));
             }
+            slices += 1;
+            lock = lock.filter(|_| slices < FIRST_STEPS);
             // Lets the server notice a closed connection.
             tokio::task::yield_now().await;
         }
@@ -157,7 +170,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn every_heavy_step_waits_for_a_turn() {
+    async fn heavy_scans_take_turns_with_other_projects_and_follow_those_of_their_own() {
         let scans = Arc::new(Scans { slices: Semaphore::new(1), ..Scans::default() });
         let steps = std::sync::Mutex::new(String::new());
         let scan = async |project: &'static str| {
@@ -166,11 +179,11 @@ mod tests {
                 steps.push_str(project);
                 Ok((steps.matches(project).count() == 3).then_some(()))
             };
-            scanner(&scans, project).run_weighted(|| true, step).await.unwrap();
+            scanner(&scans, &project.to_lowercase()).run_weighted(|| true, step).await.unwrap();
         };
         let held = scans.slices.acquire().await;
-        tokio::join!(biased; join_all(["a", "b"].map(scan)), async { steps.lock().unwrap().push('-'); drop(held) });
-        assert_eq!(*steps.lock().unwrap(), "-ababab");
+        tokio::join!(biased; join_all(["a", "A", "b"].map(scan)), async { steps.lock().unwrap().push('-'); drop(held) });
+        assert_eq!(*steps.lock().unwrap(), "-ababaAbAA");
     }
 
     #[tokio::test]
