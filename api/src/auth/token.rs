@@ -9,8 +9,9 @@
 //! ```
 //! Tokens are stored and looked up by their SHA-256, so lookup timing reveals nothing about them.
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
+use rustc_hash::FxHashMap;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 
@@ -43,7 +44,7 @@ pub enum Error {
 /// A set of static tokens.
 #[derive(Debug, Default)]
 pub struct Tokens {
-    callers: HashMap<[u8; 32], Arc<Caller>>,
+    callers: FxHashMap<[u8; 32], Arc<Caller>>,
 }
 
 #[derive(Deserialize)]
@@ -75,7 +76,7 @@ impl Tokens {
             let (line, hint) = input::locate(text, error.span().map_or(0, |span| span.start));
             Error::Form { line, reason: format!("{}{hint}", error.message()) }
         })?;
-        let mut callers = HashMap::new();
+        let mut callers = FxHashMap::default();
         for (position, entry) in file.token.into_iter().enumerate() {
             let wrong = |reason| Error::Entry { number: position + 1, reason };
             // HTTP removes the white space around a header's value.

@@ -20,7 +20,7 @@ const SHORT: usize = 256;
 pub(super) type Written = Result<(), Error>;
 
 /// Appends `value` to `bytes`.
-#[inline(always)]
+#[inline]
 pub(super) fn write<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) -> Written {
     value.serialize(Writer(bytes))
 }
@@ -29,7 +29,7 @@ pub(super) fn write<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) -> Wr
 struct Writer<'b>(&'b mut Vec<u8>);
 
 /// Whether `text` needs no escaping (RFC 8259, section 7). It is checked in blocks, of which the last may overlap the one before.
-#[inline(always)]
+#[inline]
 fn is_plain(text: &[u8]) -> bool {
     if let Some(last) = text.last_chunk::<16>() {
         return text.as_chunks().0.iter().all(is_plain_block::<16>) && is_plain_block(last);
@@ -41,7 +41,7 @@ fn is_plain(text: &[u8]) -> bool {
 }
 
 /// There is no early exit, so the loop vectorizes.
-#[inline(always)]
+#[inline]
 fn is_plain_block<const N: usize>(block: &[u8; N]) -> bool {
     block.iter().fold(true, |plain, &byte| plain & (byte >= b' ') & (byte != b'"') & (byte != b'\\'))
 }
@@ -57,6 +57,7 @@ impl Writer<'_> {
     }
 
     /// Every member is written with a trailing comma.
+    #[inline]
     fn member<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
         write(self.0, value)?;
         self.0.push(b',');
@@ -102,7 +103,7 @@ impl Serializer for Writer<'_> {
     delegate!(serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64));
     delegate!(serialize_bool(bool), serialize_char(char), serialize_bytes(&[u8]));
 
-    #[inline(always)]
+    #[inline]
     fn serialize_str(self, text: &str) -> Written {
         if text.len() > SHORT || !is_plain(text.as_bytes()) {
             return serde_json::to_writer(self.0, text);
@@ -210,13 +211,7 @@ impl SerializeMap for Writer<'_> {
     type Ok = ();
     type Error = Error;
 
-    /// The fields of a flattened struct come this way. Inlined, the compiler checks their names.
-    #[inline(always)]
-    fn serialize_entry<K: Serialize + ?Sized, V: Serialize + ?Sized>(&mut self, key: &K, value: &V) -> Written {
-        self.serialize_key(key)?;
-        self.member(value)
-    }
-    #[inline(always)]
+    #[inline]
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Written {
         let start = self.0.len();
         write(self.0, key)?;

@@ -94,15 +94,21 @@ pub(super) async fn create(call: &Call<'_>, id: Option<Uuid>, mut spec: Template
     if spec.public || spec.hidden {
         call.allow("clustertemplate:publish")?;
     }
-    if call.app.settings.lookups.is_some() && call.options.key.is_some() {
-        // A replay must return its first outcome, even if the referenced resources are gone.
-        let reading = call.read_newest().await?;
-        if let Some(applied) = call.prior_outcome(&reading)? {
-            return read_back(call, &applied, None).await;
-        }
+    // A replay must return its first outcome, even if the referenced resources are gone. Apply finds one that this member has not seen
+    // yet, so only a request that is about to be refused needs a linearizable read.
+    let may_be_replay = call.app.settings.lookups.is_some() && call.options.key.is_some();
+    if may_be_replay && let Some(applied) = call.prior_outcome(&call.read_local().await?)? {
+        // The response shows the current record.
+        return read_back(call, &Applied { index: call.read_newest().await?.index, ..applied }, None).await;
     }
-    validate_new(call, &spec).await?;
-    lookup::template(call, &mut spec, None).await?;
+    let checks = async {
+        validate_new(call, &spec).await?;
+        lookup::template(call, &mut spec, None).await
+    };
+    if let Err(error) = checks.await {
+        let prior = if may_be_replay && error.status().is_client_error() { call.prior_outcome(&call.read_newest().await?)? } else { None };
+        return read_back(call, &prior.ok_or(error)?, None).await;
+    }
     let rng = &call.app.handle.platform().rng;
     if spec.name.is_empty() {
         spec.name = defaults::name(rng.number(), rng.number(), kind);

@@ -5,12 +5,13 @@
 //! passes however much the others ask for.
 
 use std::{
-    collections::HashMap,
     fmt,
     hash::{DefaultHasher, Hash, Hasher},
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
+
+use rustc_hash::FxHashMap;
 
 use crate::{
     auth::Caller,
@@ -89,8 +90,8 @@ pub(crate) struct Budget(Mutex<Ledger>);
 struct Ledger {
     capacity: usize,
     used: usize,
-    /// Only holders with a request in flight have an entry.
-    held: HashMap<Holder, usize>,
+    /// Only holders with a request in flight have an entry. A holder is a hash already.
+    held: FxHashMap<Holder, usize>,
     refused_by_project: u64,
     refused_by_member: u64,
 }
