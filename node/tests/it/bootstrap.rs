@@ -17,7 +17,7 @@ fn refusal(member: &Member) -> String {
 
 /// Returns the files that a refusal says to delete.
 pub(crate) fn named_records(refusal: &str) -> Vec<PathBuf> {
-    refusal.split_once(", delete ").unwrap().1.split(" and ").map(PathBuf::from).collect()
+    refusal.split_once(" delete ").unwrap().1.split(" and ").map(PathBuf::from).collect()
 }
 
 /// Returns the directories of those files. A kill during a write leaves two files in one.
