@@ -366,6 +366,26 @@ async fn repeated_request_gets_its_original_response() {
     assert_eq!(send().await.is(201).json()["uuid"], first["uuid"]);
 }
 
+#[tokio::test]
+async fn repeated_request_whose_lookup_fails_gets_the_response_of_another_member() {
+    let bed = forgetful().await;
+    bed.cloud.cloud(|cloud| {
+        cloud.faults.clear();
+        cloud.faults.inject(Service::Glance, Fault::HANG);
+    });
+    let (identity, policy) = (cloud::identity(&bed.cloud, KeystoneSettings::default()), api::Policy::default());
+    let without_lookups = api::Settings { catalog: drivers::CATALOG, ..api::Settings::default() };
+    let other = api::router(api::App::new(bed.server.handle.clone(), identity, policy, without_lookups));
+    let request = || bed.server.post("/v1/clustertemplates", &template(json!({}))).as_("alice").header("idempotency-key", "k");
+    let first = async {
+        let has_begun = async || Ok(!bed.lookups().is_empty());
+        testkit::Wait::every_ms(5, Duration::from_secs(10)).until("a lookup", has_begun).await.unwrap();
+        request().send_to(&other).await
+    };
+    let (first, repeated) = tokio::join!(first, request().send());
+    assert_eq!(repeated.is(201).json()["uuid"], first.is(201).json()["uuid"]);
+}
+
 /// Runs against real services (`cargo xtask openstack up`), to verify the mock's response formats.
 #[tokio::test]
 async fn lookups_on_a_real_cloud() {

@@ -106,7 +106,14 @@ pub(super) async fn create(call: &Call<'_>, id: Option<Uuid>, mut spec: Template
         lookup::template(call, &mut spec, None).await
     };
     if let Err(error) = checks.await {
-        let prior = if may_be_replay && error.status().is_client_error() { call.prior_outcome(&call.read_newest().await?)? } else { None };
+        if !may_be_replay {
+            return Err(error);
+        }
+        let prior = match call.read_newest().await {
+            // The cloud may have used up the request's time, and its failure says more.
+            Err(_) if error.status().is_server_error() => None,
+            reading => call.prior_outcome(&reading?)?,
+        };
         return read_back(call, &prior.ok_or(error)?, None).await;
     }
     let rng = &call.app.handle.platform().rng;
