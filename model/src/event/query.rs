@@ -157,17 +157,20 @@ pub(crate) fn latest(view: &(impl View + ?Sized), cluster: ClusterId, fits: impl
     Ok(None)
 }
 
-/// Returns up to `limit` events of a cluster after the entry `cursor`, in order.
+/// Returns about `limit` events of a cluster after the entry `cursor`, in order. The events of one entry are never split.
 pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId, cursor: u64, limit: usize) -> Result<Vec<Event>, Fault> {
     let prefix = index_prefix(Index::EventByCluster, cluster.bytes());
     let mut range = KeyRange::prefix(&prefix);
     range.start = [prefix.as_slice(), &cursor.saturating_add(1).to_be_bytes()].concat();
     let mut keys: Vec<Vec<u8>> = Vec::new();
-    if limit > 0 {
-        view.scan(range, &mut |row, _| {
-            keys.push(row.get(prefix.len()..).unwrap_or_default().to_vec());
-            if keys.len() < limit { Visit::Continue } else { Visit::Stop }
-        })?;
-    }
+    view.scan(range, &mut |row, _| {
+        let key = row.get(prefix.len()..).unwrap_or_default();
+        // A key starts with its entry's index.
+        if keys.len() >= limit && keys.last().is_none_or(|last| last.first_chunk::<8>() != key.first_chunk()) {
+            return Visit::Stop;
+        }
+        keys.push(key.to_vec());
+        Visit::Continue
+    })?;
     record::collect(view, keys.iter().map(Vec::as_slice))
 }

@@ -28,7 +28,7 @@ fn events_of_one_entry_are_never_split() {
     let (rest, end) = query::after(&world.tables, cursor, 9, Scope::Project("p1")).unwrap();
     assert_eq!((rest.len(), end), (1, 3));
     assert_eq!(query::after(&world.tables, end, 9, Scope::All).unwrap(), (vec![], 3));
-    assert_eq!(query::of_cluster(&world.tables, id(10), 0, 9).unwrap().len(), 2);
+    assert_eq!([0, 1, 9].map(|limit| query::of_cluster(&world.tables, id(10), 0, limit).unwrap().len()), [0, 2, 2]);
     assert_eq!(query::of_cluster(&world.tables, id(10), 2, 9).unwrap().len(), 0);
 }
 

@@ -139,6 +139,18 @@ fn assert_sound(world: &World) {
 }
 
 #[test]
+fn version_16_deletes_each_key_exactly_at_its_ttl() {
+    let mut world = World::at_version(16);
+    let expired = [0, 1, 2].map(|number| {
+        world.propose(&keyed(number, 0));
+        world.wait(TTL_MS / 2);
+        world.done(Command::Expire(Expire { limit: 9 })).number
+    });
+    assert_eq!(expired, [0, 1, 1]);
+    assert_eq!(model::check::check(&world.tables).unwrap(), Vec::<String>::new());
+}
+
+#[test]
 fn a_projects_keys_have_a_cap() {
     for (version, sent, kept) in [(16, CAP + 257, CAP), (model::VERSION, CAP + 33, CAP + 1)] {
         let mut world = World::at_version(version);
