@@ -12,7 +12,10 @@ use serde_json::{Value, json};
 use testkit::backend::{Tls, kubernetes::Node};
 use tokio::time::sleep;
 
-use crate::{Result, kubernetes::Apis};
+use crate::{
+    Result,
+    kubernetes::{Apis, Etcd},
+};
 
 /// The pause of a real node between two requests for its script.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -44,7 +47,8 @@ impl Booter {
         let cluster = setting("CLUSTER")?;
         if let (Some(certificate), Some(key)) = (file("ca.crt"), file("ca.key")) {
             let address = until(async || api_address(cluster)).await.ok_or("its cluster has no floating IP")?;
-            self.apis.start(cluster, address, &Tls::issue(certificate, key, address.into())?)?;
+            let etcd = Etcd::new(file("etcd.key").ok_or("its script lacks etcd's key")?, setting("ADDRESS")?)?;
+            self.apis.start(cluster, address, &Tls::issue(certificate, key, address.into())?, etcd)?;
         }
         let name = format!("{}-{:0>6}", setting("PREFIX")?, setting("NUMBER")?);
         let node = Node { address: Some(setting("ADDRESS")?.to_owned()), ..Node::new(&name) };

@@ -15,7 +15,7 @@ use http::{Response, StatusCode, request::Parts};
 use serde_json::{Value, json};
 use testkit::backend::{
     Tls, VirtualHosts,
-    kubernetes::{Kubernetes, KubernetesRequest},
+    kubernetes::{Kubernetes, KubernetesRequest, etcd},
     listener::{self, Body, Lost},
 };
 use tokio::time::sleep;
@@ -44,16 +44,38 @@ struct Api {
     heartbeat: Option<(Bytes, u32)>,
 }
 
+/// The etcd member of a cluster's only master. The owner's upkeep lists its members.
+#[derive(Debug)]
+pub(crate) struct Etcd {
+    tls: Tls,
+    members: Bytes,
+}
+
+impl Etcd {
+    pub(crate) fn new(ca_key: &str, address: &str) -> Result<Self> {
+        Ok(Self { tls: etcd::tls(ca_key, None)?, members: etcd::member_list([address]).to_string().into() })
+    }
+
+    fn forward_port(&self, head: Parts) -> Option<Response<Body>> {
+        let members = self.members.clone();
+        let respond = move |_, _| future::ready(Ok(listener::whole("application/json", members.clone())));
+        etcd::forward_port(head, listener::in_memory(&self.tls, respond).ok()?)
+    }
+}
+
 impl Apis {
     pub(crate) fn new(polls: Arc<Polls>, hosts: VirtualHosts, heartbeat: Duration) -> Self {
         Self { running: Mutex::default(), polls, hosts, heartbeat }
     }
 
     /// Starts the API of a cluster without nodes.
-    pub(crate) fn start(&self, cluster: &str, address: Ipv4Addr, tls: &Tls) -> Result<()> {
-        let api = Arc::new(Mutex::new(Api::new()));
+    pub(crate) fn start(&self, cluster: &str, address: Ipv4Addr, tls: &Tls, etcd: Etcd) -> Result<()> {
+        let (api, etcd) = (Arc::new(Mutex::new(Api::new())), Arc::new(etcd));
         let (served, polls, heartbeat) = (Arc::clone(&api), Arc::clone(&self.polls), self.heartbeat);
         let serve = move |head: Parts, body: Bytes| {
+            if head.uri.path().ends_with("/portforward") {
+                return future::ready(etcd.forward_port(head).ok_or(Lost));
+            }
             if head.uri.path() == "/readyz" {
                 polls.record(|name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default());
             }
@@ -108,6 +130,7 @@ impl Api {
         kubernetes.page_size = usize::MAX;
         kubernetes.set_nodes(&[]);
         kubernetes.set("/api/v1/namespaces/kube-system/configmaps/jeroboam-addons", json!({"data": {"flannel": "ok"}}));
+        kubernetes.set("/api/v1/namespaces/kube-system/configmaps/kubelet-config", json!({}));
         kubernetes.compact();
         Self { kubernetes, responses: HashMap::new(), heartbeat: None }
     }

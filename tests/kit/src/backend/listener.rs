@@ -26,6 +26,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::ServerConfig;
 use serde_json::Value;
 use tokio::{
+    io::{AsyncRead, AsyncWrite, DuplexStream},
     net::{TcpSocket, TcpStream},
     sync::watch,
     task::JoinSet,
@@ -174,6 +175,25 @@ where
 {
     // Requests and responses are small, so Nagle's algorithm only adds latency.
     stream.set_nodelay(true).ok();
+    serve(stream, tls, handler).await;
+}
+
+/// Returns a connection in memory to a server with TLS.
+pub fn in_memory<H, F>(tls: &Tls, handler: H) -> Result<DuplexStream, Error>
+where
+    H: Fn(Parts, Bytes) -> F + Clone + Send + 'static,
+    F: Future<Output = Result<Response<Body>, Lost>> + Send + 'static,
+{
+    let (near, far) = tokio::io::duplex(BODY);
+    tokio::spawn(serve(far, Some(tls_config(tls, false)?), handler));
+    Ok(near)
+}
+
+async fn serve<H, F>(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, tls: Option<Arc<ServerConfig>>, handler: H)
+where
+    H: Fn(Parts, Bytes) -> F + Clone + Send + 'static,
+    F: Future<Output = Result<Response<Body>, Lost>> + Send + 'static,
+{
     let service = service_fn(move |request: Request<Incoming>| {
         let (handler, (head, body)) = (handler.clone(), request.into_parts());
         async move {
@@ -189,7 +209,7 @@ where
     if stream.get_ref().1.alpn_protocol() == Some(b"h2") {
         http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await.ok();
     } else {
-        http1::Builder::new().serve_connection(TokioIo::new(stream), service).await.ok();
+        http1::Builder::new().serve_connection(TokioIo::new(stream), service).with_upgrades().await.ok();
     }
 }
 

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use testkit::backend::{kubernetes::Kubernetes, world::Answer};
+use testkit::backend::{
+    kubernetes::{Kubernetes, etcd},
+    world::Answer,
+};
 
 use super::{Site, nodes::Guest, text};
 
@@ -91,10 +94,7 @@ impl Site {
     /// Responds as etcd's JSON gateway. A member's ID is its address.
     pub(super) fn call_etcd(&mut self, path: &str, body: &Value) -> Answer {
         let result = match path {
-            "/v3/cluster/member/list" => {
-                let member = |address: &String| json!({"ID": address, "peerURLs": [format!("https://{address}:2380")]});
-                Ok(json!({"members": Value::from_iter(self.etcd.members.keys().map(member))}))
-            }
+            "/v3/cluster/member/list" => Ok(etcd::member_list(self.etcd.members.keys().map(String::as_str))),
             "/v3/cluster/member/remove" => self
                 .on_our_behalf(&format!("etcd removes {}", body["ID"]), |site| site.remove_member(text(&body["ID"])))
                 .map(|()| json!({})),

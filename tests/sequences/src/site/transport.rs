@@ -5,7 +5,6 @@ use std::{io, sync::Arc, time::Duration};
 use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
 use drivers_core::tunnel::{Dialer, Stream};
-use futures::{SinkExt, StreamExt};
 use http::{HeaderValue, Request, Response};
 use http_body_util::BodyExt;
 use hyper::{body::Incoming, service::service_fn};
@@ -14,21 +13,16 @@ use hyper_util::{
     server::conn::auto,
 };
 use openstack_client::{Error, HttpResponse, Transport};
-use rcgen::{CertificateParams, DnType, Issuer, KeyPair};
 use serde_json::json;
 use testkit::backend::{
     Tls,
     cloud::CloudRequest,
-    kubernetes::KubernetesRequest,
+    kubernetes::{KubernetesRequest, etcd},
     listener::{self, Body},
     world::Answer,
 };
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::io::DuplexStream;
 use tokio_rustls::TlsAcceptor;
-use tokio_tungstenite::{
-    WebSocketStream,
-    tungstenite::{Message, handshake::derive_accept_key, protocol::Role},
-};
 
 use super::{SharedSite, Site, clock::DAY_S};
 use crate::sequence::Action;
@@ -55,15 +49,8 @@ impl Site {
             .masters()
             .find(|guest| guest.name == master && self.runs_etcd(guest) && self.runs_kubelet(guest))
             .context("the pod does not run")?;
-        let (mut authority, key) = (CertificateParams::default(), KeyPair::generate()?);
-        authority.distinguished_name.push(DnType::CommonName, "etcd-ca");
-        let issuer = Issuer::new(authority, KeyPair::from_pem(guest.file("etcd.key"))?);
-        let mut subject = CertificateParams::new(["localhost".to_owned()])?;
-        if guest.renewal_has_failed {
-            subject.not_after = rcgen::date_time_ymd(1970, 1, 1) + self.clock.now() + Duration::from_secs(10 * DAY_S);
-        }
-        let certificate = subject.signed_by(&key, &issuer)?.pem();
-        Ok(Tls { certificate, key: key.serialize_pem(), client_cas: String::new() })
+        let expires = guest.renewal_has_failed.then(|| self.clock.now() + Duration::from_secs(10 * DAY_S));
+        Ok(etcd::tls(guest.file("etcd.key"), expires)?)
     }
 }
 
@@ -128,28 +115,9 @@ impl SharedSite {
         })
     }
 
-    /// Each message starts with its channel, and the first of each channel names the port.
     fn forward_port(&self, request: Request<Incoming>) -> Result<Response<Body>> {
         let tls = self.lock().etcd_tls(request.uri().path().rsplit('/').nth(1).unwrap_or_default().trim_start_matches("etcd-"))?;
         let acceptor = self.lock().acceptor(&tls)?;
-        let (mut etcd, key) = (self.serve(acceptor), derive_accept_key(request.headers()["sec-websocket-key"].as_bytes()));
-        tokio::spawn(async move {
-            let mut socket = WebSocketStream::from_raw_socket(TokioIo::new(hyper::upgrade::on(request).await?), Role::Server, None).await;
-            for channel in [0, 1] {
-                socket.send(Message::binary([&[channel][..], &2379_u16.to_le_bytes()].concat())).await?;
-            }
-            let mut buffer = vec![0; 1 << 14];
-            loop {
-                tokio::select! {
-                    message = socket.next() => etcd.write_all(message.context("closed")??.into_data().get(1..).context("closed")?).await?,
-                    read = etcd.read(&mut buffer[1..]) => match read? {
-                        0 => return anyhow::Ok(()),
-                        length => socket.send(Message::binary(buffer[..=length].to_vec())).await?,
-                    },
-                }
-            }
-        });
-        let response = Response::builder().status(101).header("upgrade", "websocket").header("connection", "Upgrade");
-        Ok(response.header("sec-websocket-accept", key).header("sec-websocket-protocol", "v4.channel.k8s.io").body(Body::default())?)
+        etcd::forward_port(request.into_parts().0, self.serve(acceptor)).context("invalid WebSocket handshake")
     }
 }

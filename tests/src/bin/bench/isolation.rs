@@ -14,6 +14,8 @@ use crate::{
 const LISTS: u32 = 64;
 /// These fill a page of 8 MiB.
 const TEMPLATES: u64 = 150;
+/// These come first, so that a member cannot tell the size of a list from its beginning.
+const SMALL_TEMPLATES: u64 = 10;
 const LABEL_BYTES: usize = 60_000;
 /// Large responses, large rows behind small responses, and large rows that a scan only passes.
 const PATHS: [&str; 3] = ["/v1/clustertemplates", "/v1/baymodels", "/v1/baymodels?sort_key=image_id&limit=1"];
@@ -27,6 +29,7 @@ pub(crate) fn run(given: Option<&Path>, seconds: u32) -> Result<Vec<Goal>> {
     let large = serde_json::json!({"name": load::NAME, "coe": "swarm", "image_id": "fedora", "keypair_id": "key",
         "labels": {"padding": "x".repeat(LABEL_BYTES)}});
     let create = Rest { body: Some(large.to_string()), ..jeroboam::create(NEIGHBOUR, load::NAME) };
+    measure::send(follower.clone(), Call::Rest(jeroboam::create(NEIGHBOUR, load::NAME)), 1, SMALL_TEMPLATES)?;
     measure::send(follower.clone(), Call::Rest(create.clone()), 1, TEMPLATES)?;
     measure::send(follower.clone(), cluster.create(false), 1, 1)?;
     let read = measure::load(follower.clone(), cluster.read()?, 1, seconds);

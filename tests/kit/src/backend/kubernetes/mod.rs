@@ -11,6 +11,7 @@
 //! Not implemented: authorization, admission, defaults, validation other than of names and service ports, apply conflicts, ownership of
 //! list items, set-based selectors, bookmarks, logs and exec.
 
+pub mod etcd;
 mod node;
 mod patch;
 mod request;

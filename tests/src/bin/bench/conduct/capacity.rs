@@ -109,6 +109,7 @@ fn climb(runtime: &Runtime, groups: &mut [Group; 2], quotas: &Quotas, plan: &Cap
         quotas.set(None)?;
         for (group, each) in groups.iter_mut().zip(each) {
             group.grow(runtime, each * group.members.size())?;
+            group.require_no_warning(runtime)?;
         }
         quotas.set(Some(percent))?;
         let (mut busiest, mut late) = (0.0_f64, vec![0, 1]);

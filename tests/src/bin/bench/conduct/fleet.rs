@@ -56,6 +56,7 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
         goals.push(calls_goal(per_minute));
         goals.push(change(&runtime, &mut group)?);
     }
+    group.require_no_warning(&runtime)?;
     let peaks = pids.iter().map(|pid| Ok((usage::resident(*pid)?.1 >> 20) as f64)).collect::<Result<Vec<_>>>()?;
     print_members(&group, "Peak memory MiB", peaks.iter().copied())?;
     println!("| Expired leases so far | {} |", total(&group.members.endpoints(), "jeroboam_ownership_lease_expirations_total")?);

@@ -123,6 +123,14 @@ impl Group {
         wait_until("every cluster is polled", GROW_TIMEOUT, || self.polls().polled() >= clusters)
     }
 
+    /// Fails if the oldest Kubernetes cluster has a warning. Owners retry a check that the fakes do not serve, which distorts every figure.
+    pub(super) fn require_no_warning(&self, runtime: &Runtime) -> Result<()> {
+        let Some(oldest) = self.clusters.first().filter(|_| self.cloud().is_some()) else { return Ok(()) };
+        let shown = runtime.block_on(self.tenants.wait_for(oldest, "health_status", "HEALTHY"))?;
+        let warning = shown["health_status_reason"].as_object().into_iter().flatten().find(|(key, _)| key.starts_with("warning."));
+        warning.map_or(Ok(()), |(key, text)| Err(format!("the fake cluster {} has {key}: {text}", oldest.id).into()))
+    }
+
     /// Returns the longest time between two polls of a cluster that counts as on time.
     pub(super) fn gap_limit(&self) -> Duration {
         self.interval.mul_f64(1.2) + TOLERANCE
