@@ -112,7 +112,12 @@ impl ControlHandler {
             }
             #[cfg(feature = "faults")]
             Request::Faults => return done(crate::faults::armed()),
-            Request::Transfer { to } => handle.transfer_leader(to.map(MemberId), Instant::now() + REQUEST_TIMEOUT).await,
+            Request::Transfer { to } => match (handle.transfer_leader(to.map(MemberId), Instant::now() + REQUEST_TIMEOUT).await, to) {
+                (Err(raft::Error::Timeout), Some(to)) => {
+                    return Err(format!("timed out waiting for member {to} to lead; `jeroboam status` shows the leader"));
+                }
+                (transferred, _) => transferred,
+            },
         };
         changed.map_err(error_message)?;
         done(Empty {})

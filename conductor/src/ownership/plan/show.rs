@@ -191,7 +191,7 @@ impl Ineligible {
     pub fn of(&self, pin: MemberId) -> String {
         let why = match self {
             Self::Member => "does not exist".to_owned(),
-            Self::Driver(driver) => format!("has no driver {driver:?}"),
+            Self::Driver(driver) => format!("has no driver {driver:?} or no master key"),
             Self::Draining => "is draining".to_owned(),
             Self::Silent | Self::Mixed => "has not renewed its lease recently".to_owned(),
         };
