@@ -134,6 +134,24 @@ groups:
           summary: "The member {{ $labels.instance }} reports that the Raft group has lost acknowledged writes."
           runbook: docs/operating/runbook.md#jeroboamdataloss
 
+      - alert: JeroboamMasterKeyMissing
+        expr: jeroboam_member_alarm{kind="master_key"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The member {{ $labels.instance }} lacks the master key, and cannot decrypt."
+          runbook: docs/operating/runbook.md#jeroboammasterkeymissing
+
+      - alert: JeroboamSecondGroup
+        expr: jeroboam_member_alarm{kind="other_group"} == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A peer of {{ $labels.instance }} belongs to another Raft group."
+          runbook: docs/operating/runbook.md#jeroboamsecondgroup
+
       - alert: JeroboamStateDiverged
         expr: jeroboam_raft_digest_mismatches > 0
         labels:

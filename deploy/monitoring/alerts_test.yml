@@ -220,6 +220,30 @@ tests:
         exp_samples:
           - { labels: '{alertname="JeroboamDataLoss"}', value: 1 }
 
+  - name: a missing master key
+    interval: 1m
+    input_series:
+      - { series: 'up{job="jeroboam",instance="a"}', values: 1+0x120 }
+      - { series: 'jeroboam_member_alarm{job="jeroboam",instance="a",kind="master_key"}', values: 1+0x120 }
+      - { series: 'jeroboam_member_alarm{job="jeroboam",instance="a",kind="other_group"}', values: 0+0x120 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples:
+          - { labels: '{alertname="JeroboamMasterKeyMissing"}', value: 1 }
+
+  - name: a peer in another group
+    interval: 1m
+    input_series:
+      - { series: 'up{job="jeroboam",instance="a"}', values: 1+0x120 }
+      - { series: 'jeroboam_member_alarm{job="jeroboam",instance="a",kind="other_group"}', values: 1+0x120 }
+      - { series: 'jeroboam_member_alarm{job="jeroboam",instance="a",kind="master_key"}', values: 0+0x120 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples:
+          - { labels: '{alertname="JeroboamSecondGroup"}', value: 1 }
+
   - name: digests that differ
     interval: 1m
     input_series:

@@ -14,7 +14,9 @@ use tokio::{sync::watch, task::JoinHandle, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Error, audit,
+    Error,
+    alarms::Alarms,
+    audit,
     autoscaler::AutoscalerServer,
     backup::{Backups, Scheduler},
     components::Components,
@@ -141,7 +143,9 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let conductor = Conductor::new(handle.clone(), registry.clone(), settings, platform.rng.clone());
     let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
     let local_peer = started.discovery.as_ref().map(discovery::Discovery::local).unwrap_or_default();
-    handle.serve(Arc::new(PeerRouter::new(handle.clone(), keyring.clone(), conductor.answers(), Arc::downgrade(diagnostics), local_peer)));
+    let alarms = Alarms { keyring: keyring.clone(), discovery: local_peer };
+    let router = PeerRouter::new(handle.clone(), keyring.clone(), conductor.answers(), Arc::downgrade(diagnostics), alarms.clone());
+    handle.serve(Arc::new(router));
     let (fatal, fatal_reason) = watch::channel(None);
     let (backups, insecure) = (Backups::new(handle.clone(), &config), config.peer.tls_dir.is_none());
     let handler = Arc::new(ControlHandler::new(handle.clone(), insecure, keyring.clone(), Arc::downgrade(diagnostics), backups.clone()));
@@ -154,7 +158,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
         ..api_settings(&config)
     };
     let app = App::new(handle.clone(), identity, policy, settings);
-    metrics::register(&app, &handle, conductor.metrics());
+    metrics::register(&app, &handle, conductor.metrics(), alarms);
     let export = |stop| otlp::task(exporter, (tracer, &app), (&handle, &config.member.name), stop);
     let traces = Task::start(&platform, ("trace exporter", &fatal), export);
     let reload_jobs = [

@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use futures::FutureExt as _;
 use model::cluster_secrets;
 use raft::{Consistency, Handle};
 use secrets::Keyring;
@@ -146,9 +147,10 @@ async fn compare(keyring: Option<&Keyring>, handle: &Handle, consistency: Consis
 }
 
 /// Returns the alarm of a member that is up to date and lacks the active key.
-pub(crate) async fn alarm(keyring: Option<&Keyring>, handle: &Handle) -> Option<String> {
+pub(crate) fn alarm(keyring: Option<&Keyring>, handle: &Handle) -> Option<String> {
     let is_current = handle.unready().is_none();
-    let key = active_key(&*handle.read(Consistency::Stale, Instant::now()).await.ok()?.view).ok()?;
+    // A stale read never waits.
+    let key = active_key(&*handle.read(Consistency::Stale, Instant::now()).now_or_never()?.ok()?.view).ok()?;
     let is_missing = is_current && !key.is_empty() && keyring.is_none_or(|keyring| !keyring.names().contains(&key));
     // A member without any key watches no file.
     let (member, restart) = (handle.member(), if keyring.is_none() { ", and restart it" } else { "" });

@@ -16,6 +16,7 @@
 //! * `shutdown` stops what `boot` started, in reverse order and with a time limit per step; no task outlives its runtime.
 //! * Every failure ends the process with a one-line message and an exit status ([`Error`]).
 
+mod alarms;
 mod audit;
 mod autoscaler;
 mod backup;

@@ -8,10 +8,9 @@ use raft::{ByteStream, CallHandler, Handle, Refused};
 use secrets::Keyring;
 
 use crate::{
+    alarms::Alarms,
     control,
     diagnostics::{self, Diagnostics},
-    discovery::LocalPeer,
-    encryption,
 };
 
 /// The handler of all peer RPCs.
@@ -22,7 +21,7 @@ pub struct PeerRouter {
     keyring: Option<Keyring>,
     conductor: Arc<dyn CallHandler>,
     diagnostics: Weak<Diagnostics>,
-    discovery: Weak<LocalPeer>,
+    alarms: Alarms,
 }
 
 impl PeerRouter {
@@ -32,9 +31,9 @@ impl PeerRouter {
         keyring: Option<Keyring>,
         conductor: Arc<dyn CallHandler>,
         diagnostics: Weak<Diagnostics>,
-        discovery: Weak<LocalPeer>,
+        alarms: Alarms,
     ) -> Self {
-        Self { handle, keyring, conductor, diagnostics, discovery }
+        Self { handle, keyring, conductor, diagnostics, alarms }
     }
 }
 
@@ -42,9 +41,8 @@ impl PeerRouter {
 impl CallHandler for PeerRouter {
     async fn call(&self, from: MemberId, method: &str, body: Bytes) -> Result<Bytes, Refused> {
         if method == control::METHOD {
-            let alarms =
-                [encryption::alarm(self.keyring.as_ref(), &self.handle).await, self.discovery.upgrade().and_then(|local| local.alarm())];
-            return Ok(control::encode_local_status(&self.handle, self.keyring.as_ref(), alarms.into_iter().flatten()));
+            let alarms = self.alarms.check(&self.handle).into_iter().filter_map(|(_, message)| message);
+            return Ok(control::encode_local_status(&self.handle, self.keyring.as_ref(), alarms));
         }
         if method == diagnostics::METHOD {
             return diagnostics::respond(&self.diagnostics).await;

@@ -133,6 +133,12 @@ impl Member {
         self.status_with(" leads term ")
     }
 
+    /// Returns the kinds of the alarms in its metrics.
+    pub(crate) fn alarms(&self) -> Vec<String> {
+        let kind = |line: &str| Some(line.strip_prefix("jeroboam_member_alarm{kind=\"")?.strip_suffix("\"} 1")?.to_owned());
+        crate::get(&self.address, "/metrics").1.lines().filter_map(kind).collect()
+    }
+
     /// Waits until the status contains `expected`, and returns it.
     #[track_caller]
     pub(crate) fn status_with(&mut self, expected: &str) -> String {

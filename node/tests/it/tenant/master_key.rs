@@ -99,9 +99,11 @@ fn a_member_that_cannot_decrypt_owns_nothing_until_it_has_the_key() {
         rotation.owned_by(1) == 6
     });
     rotation.create_pods("during");
+    assert_eq!(joined.alarms(), ["master_key"]);
     give(&joined, &rotation.new);
     said(&joined.ask(&["config", "reload"]));
     wait_until("member 3 owns clusters", || rotation.owned_by(3) > 0);
+    assert!(joined.alarms().is_empty());
     assert!(!rotation.tenant.members[0].status().contains("member 3 lacks"));
     rotation.create_pods("after");
 }
