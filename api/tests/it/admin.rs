@@ -35,7 +35,10 @@ async fn admins_see_raft_group_status() {
     let events = get("events").await.is(200).json();
     assert!(events["events"].as_array().unwrap().len() >= 3);
     let some = get("events?cluster=c&limit=1").await.is(200).json();
-    assert_eq!(some["events"].as_array().unwrap().len(), 1);
+    let all = get("events?cluster=c").await.is(200).json();
+    let first_entry = all["events"].as_array().unwrap().iter().filter(|event| event["index"] == all["events"][0]["index"]);
+    assert_eq!(some["events"], Value::Array(first_entry.cloned().collect()), "the next page starts after this entry");
+    assert_eq!(some["events"].as_array().unwrap().len(), 3);
     let digest = get("digest").await.is(200).json();
     assert!(digest["applied"].as_u64().unwrap() > 0 && !digest["digest"].as_str().unwrap().is_empty());
 

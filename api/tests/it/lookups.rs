@@ -368,7 +368,8 @@ async fn repeated_request_gets_its_original_response() {
 
 #[tokio::test]
 async fn repeated_request_whose_lookup_fails_gets_the_response_of_another_member() {
-    let bed = forgetful().await;
+    // As with the defaults, the request outlasts its lookups.
+    let bed = bed_with(LookupSettings::default(), Duration::ZERO, |settings| settings.request_timeout = Duration::from_secs(30)).await;
     bed.cloud.cloud(|cloud| {
         cloud.faults.clear();
         cloud.faults.inject(Service::Glance, Fault::HANG);

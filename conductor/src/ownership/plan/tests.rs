@@ -244,7 +244,9 @@ fn a_pin_to_a_member_that_cannot_serve_is_explained() {
     assert_eq!(planned.assign[0].to.0, 1, "somebody serves it meanwhile");
     assert_eq!(routes(&planned.handover), [(Some(2), 1, Reason::Drain)], "a drain is stronger than a pin");
     let text = planned.to_string();
-    for words in ["member 2, which is draining", "member 3, which has no driver \"local\"", "member 9, which does not exist"] {
+    for words in
+        ["member 2, which is draining", "member 3, which has no driver \"local\" or no master key", "member 9, which does not exist"]
+    {
         assert!(text.contains(&format!("pinned to {words}; the pin takes effect when that changes")), "{text}");
     }
 }
