@@ -144,7 +144,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let conductor = conductor.with_sinks(audit::sinks(&config.audit, &config.member.name, handle.cluster())?);
     let local_peer = started.discovery.as_ref().map(discovery::Discovery::local).unwrap_or_default();
     let alarms = Alarms { keyring: keyring.clone(), discovery: local_peer };
-    let router = PeerRouter::new(handle.clone(), keyring.clone(), conductor.answers(), Arc::downgrade(diagnostics), alarms.clone());
+    let router = PeerRouter::new(handle.clone(), conductor.answers(), Arc::downgrade(diagnostics), alarms.clone());
     handle.serve(Arc::new(router));
     let (fatal, fatal_reason) = watch::channel(None);
     let (backups, insecure) = (Backups::new(handle.clone(), &config), config.peer.tls_dir.is_none());

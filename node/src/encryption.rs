@@ -146,15 +146,13 @@ async fn compare(keyring: Option<&Keyring>, handle: &Handle, consistency: Consis
     Some(active_key(&*reading.view).and_then(|key| require_key(keyring, &key)))
 }
 
-/// Returns the alarm of a member that is up to date and lacks the active key.
-pub(crate) fn alarm(keyring: Option<&Keyring>, handle: &Handle) -> Option<String> {
-    let is_current = handle.unready().is_none();
+/// Returns the [`active_key`], unless this member is behind or cannot read its state.
+pub(crate) fn current_key(handle: &Handle) -> Option<String> {
+    if handle.unready().is_some() {
+        return None;
+    }
     // A stale read never waits.
-    let key = active_key(&*handle.read(Consistency::Stale, Instant::now()).now_or_never()?.ok()?.view).ok()?;
-    let is_missing = is_current && !key.is_empty() && keyring.is_none_or(|keyring| !keyring.names().contains(&key));
-    // A member without any key watches no file.
-    let (member, restart) = (handle.member(), if keyring.is_none() { ", and restart it" } else { "" });
-    is_missing.then(|| format!("member {member} lacks the master key {key}, and cannot decrypt; give it another member's key{restart}"))
+    active_key(&*handle.read(Consistency::Stale, Instant::now()).now_or_never()?.ok()?.view).ok()
 }
 
 /// Returns the name of the key that encrypts the stored secrets; empty if there are none.

@@ -21,8 +21,9 @@ pub(crate) fn register(app: &App, handle: &Handle, conductor: Arc<conductor::Met
     app.add_metrics(move || operations::encode(member, conductor.counts()));
     app.add_metrics(move || {
         let status = handle.disk();
-        let raised = alarms.check(&handle).map(|(kind, message)| ([("kind", kind)], u64::from(message.is_some())));
+        let checked = alarms.check(&handle);
         exposition::encode(move |out| {
+            let raised = checked.iter().map(|(kind, message)| ([("kind", *kind)], u64::from(message.is_some())));
             let build = [("version", env!("CARGO_PKG_VERSION")), ("revision", env!("JEROBOAM_BUILD_COMMIT"))];
             out.gauges(New("build_info"), "The program's version and commit; always 1.", [(build, 1)])?;
             let identity = [("member", member.to_string()), ("group", group.to_string())];

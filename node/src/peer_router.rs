@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use model::MemberId;
 use raft::{ByteStream, CallHandler, Handle, Refused};
-use secrets::Keyring;
 
 use crate::{
     alarms::Alarms,
@@ -18,7 +17,6 @@ use crate::{
 #[debug("PeerRouter(..)")]
 pub struct PeerRouter {
     handle: Handle,
-    keyring: Option<Keyring>,
     conductor: Arc<dyn CallHandler>,
     diagnostics: Weak<Diagnostics>,
     alarms: Alarms,
@@ -26,14 +24,8 @@ pub struct PeerRouter {
 
 impl PeerRouter {
     /// Wraps the conductor's handler.
-    pub(crate) fn new(
-        handle: Handle,
-        keyring: Option<Keyring>,
-        conductor: Arc<dyn CallHandler>,
-        diagnostics: Weak<Diagnostics>,
-        alarms: Alarms,
-    ) -> Self {
-        Self { handle, keyring, conductor, diagnostics, alarms }
+    pub(crate) fn new(handle: Handle, conductor: Arc<dyn CallHandler>, diagnostics: Weak<Diagnostics>, alarms: Alarms) -> Self {
+        Self { handle, conductor, diagnostics, alarms }
     }
 }
 
@@ -42,7 +34,7 @@ impl CallHandler for PeerRouter {
     async fn call(&self, from: MemberId, method: &str, body: Bytes) -> Result<Bytes, Refused> {
         if method == control::METHOD {
             let alarms = self.alarms.check(&self.handle).into_iter().filter_map(|(_, message)| message);
-            return Ok(control::encode_local_status(&self.handle, self.keyring.as_ref(), alarms));
+            return Ok(control::encode_local_status(&self.handle, self.alarms.keyring.as_ref(), alarms));
         }
         if method == diagnostics::METHOD {
             return diagnostics::respond(&self.diagnostics).await;

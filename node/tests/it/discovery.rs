@@ -120,7 +120,7 @@ fn a_recovered_peer_does_not_serve_beside_its_former_group() {
     recovered.start();
     first.start();
     recovered.member.status_with(alarm);
-    assert_eq!(recovered.member.alarms(), ["other_group"]);
+    assert_eq!(recovered.member.alarm("other_group"), Some(true));
     second.start();
     assert_eq!(recovered.member.wait().code(), Some(5));
     recovered.start();

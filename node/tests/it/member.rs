@@ -133,10 +133,10 @@ impl Member {
         self.status_with(" leads term ")
     }
 
-    /// Returns the kinds of the alarms in its metrics.
-    pub(crate) fn alarms(&self) -> Vec<String> {
-        let kind = |line: &str| Some(line.strip_prefix("jeroboam_member_alarm{kind=\"")?.strip_suffix("\"} 1")?.to_owned());
-        crate::get(&self.address, "/metrics").1.lines().filter_map(kind).collect()
+    /// Returns whether its metrics show that alarm as raised, if they show it.
+    pub(crate) fn alarm(&self, kind: &str) -> Option<bool> {
+        let series = format!("jeroboam_member_alarm{{kind=\"{kind}\"}} ");
+        crate::get(&self.address, "/metrics").1.lines().find_map(|line| Some(line.strip_prefix(&series)? == "1"))
     }
 
     /// Waits until the status contains `expected`, and returns it.

@@ -87,7 +87,7 @@ fn a_member_whose_state_names_a_retired_key_starts_with_the_new_one() {
 #[test]
 fn a_member_that_cannot_decrypt_owns_nothing_until_it_has_the_key() {
     let mut rotation = Rotation::new();
-    let _running = rotation.join(2);
+    let running = rotation.join(2);
     wait_until("member 2 owns clusters", || rotation.owned_by(2) > 0);
     rotation.rotate();
     let joined = rotation.join(3);
@@ -99,13 +99,16 @@ fn a_member_that_cannot_decrypt_owns_nothing_until_it_has_the_key() {
         rotation.owned_by(1) == 6
     });
     rotation.create_pods("during");
-    assert_eq!(joined.alarms(), ["master_key"]);
+    assert_eq!((joined.alarm("master_key"), joined.alarm("other_group")), (Some(true), None));
     give(&joined, &rotation.new);
     said(&joined.ask(&["config", "reload"]));
     wait_until("member 3 owns clusters", || rotation.owned_by(3) > 0);
-    assert!(joined.alarms().is_empty());
+    assert_eq!(joined.alarm("master_key"), Some(false));
     assert!(!rotation.tenant.members[0].status().contains("member 3 lacks"));
     rotation.create_pods("after");
+    drop(running);
+    rotation.tenant.members[0].kill();
+    wait_until("a member without a leader claims nothing", || joined.alarm("master_key").is_none());
 }
 
 #[test]
