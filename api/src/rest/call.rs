@@ -340,6 +340,25 @@ impl Call<'_> {
         }
     }
 
+    /// Runs a write's checks against the cloud. A replay gets its first outcome instead, even if the referenced resources are gone.
+    ///
+    /// Apply finds an outcome that this member has not seen yet, so only a request that is about to be refused needs a linearizable read.
+    pub(crate) async fn check_unless_replay(&self, checks: impl Future<Output = Result<(), Error>>) -> Result<Option<Applied>, Error> {
+        if self.app.settings.lookups.is_none() || self.options.key.is_none() {
+            return checks.await.map(|()| None);
+        }
+        if let Some(applied) = self.prior_outcome(&self.read_local().await?)? {
+            // The response shows the current record.
+            return Ok(Some(Applied { index: self.read_newest().await?.index, ..applied }));
+        }
+        let Err(error) = checks.await else { return Ok(None) };
+        match self.read_newest().await {
+            // The cloud may have used up the request's time, and its failure says more.
+            Err(_) if error.status().is_server_error() => Err(error),
+            reading => self.prior_outcome(&reading?)?.map(Some).ok_or(error),
+        }
+    }
+
     /// Whether a write that lost to a concurrent one should be recomputed.
     pub(crate) fn should_retry(&self, attempt: usize, error: &Error) -> bool {
         error.is(Class::Precondition) && self.options.revisions.is_none() && attempt < ATTEMPTS

@@ -94,27 +94,12 @@ pub(super) async fn create(call: &Call<'_>, id: Option<Uuid>, mut spec: Template
     if spec.public || spec.hidden {
         call.allow("clustertemplate:publish")?;
     }
-    // A replay must return its first outcome, even if the referenced resources are gone. Apply finds one that this member has not seen
-    // yet, so only a request that is about to be refused needs a linearizable read.
-    let may_be_replay = call.app.settings.lookups.is_some() && call.options.key.is_some();
-    if may_be_replay && let Some(applied) = call.prior_outcome(&call.read_local().await?)? {
-        // The response shows the current record.
-        return read_back(call, &Applied { index: call.read_newest().await?.index, ..applied }, None).await;
-    }
     let checks = async {
         validate_new(call, &spec).await?;
         lookup::template(call, &mut spec, None).await
     };
-    if let Err(error) = checks.await {
-        if !may_be_replay {
-            return Err(error);
-        }
-        let prior = match call.read_newest().await {
-            // The cloud may have used up the request's time, and its failure says more.
-            Err(_) if error.status().is_server_error() => None,
-            reading => call.prior_outcome(&reading?)?,
-        };
-        return read_back(call, &prior.ok_or(error)?, None).await;
+    if let Some(replayed) = call.check_unless_replay(checks).await? {
+        return read_back(call, &replayed, None).await;
     }
     let rng = &call.app.handle.platform().rng;
     if spec.name.is_empty() {
