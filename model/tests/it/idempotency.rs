@@ -147,7 +147,9 @@ fn version_16_deletes_each_key_exactly_at_its_ttl() {
         world.done(Command::Expire(Expire { limit: 9 })).number
     });
     assert_eq!(expired, [0, 1, 1]);
-    assert_eq!(model::check::check(&world.tables).unwrap(), Vec::<String>::new());
+    let is_free = [1, 2].map(|number| matches!(world.propose(&keyed(number, 1)).outcome.answer, Some(Answer::Done(_))));
+    assert_eq!(is_free, [true, false], "only an expired key serves another request");
+    assert_sound(&world);
 }
 
 #[test]
