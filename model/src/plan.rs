@@ -35,6 +35,8 @@ pub struct Server {
     pub flavor: String,
     /// The flavor's cores and megabytes of RAM, if the cluster already uses it.
     pub size: Option<(u64, u64)>,
+    /// Its zone, unless the cloud chooses it.
+    pub zone: Option<String>,
     /// The sizes of its volumes in gigabytes.
     pub volumes: Vec<u64>,
     /// Whether it has a floating IP.

@@ -26,7 +26,10 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 17;
+pub const VERSION: u32 = 18;
+
+/// The cluster version from which a cluster's spec has versions of its own, and a node a zone.
+pub const VERSIONED_SPECS: u32 = 18;
 
 /// The cluster version of containers that serve, their streams, and encrypted specs.
 pub const SERVING: u32 = 15;
@@ -139,6 +142,8 @@ pub fn needed(command: &Command) -> u32 {
     match command {
         Command::TemplateImport(_) | Command::QuotaImport(_) => 10,
         Command::LedgerWrite(_) => 13,
+        Command::ClusterCreate(command) if command.spec.label_version > 0 => VERSIONED_SPECS,
+        Command::ClusterChange(command) if command.target.spec.label_version > 0 => VERSIONED_SPECS,
         Command::ClusterChange(_)
         | Command::ClusterRestore(_)
         | Command::ClusterAccess(_)

@@ -22,6 +22,7 @@ import maintenance
 import registry
 import released
 import sequences
+import topology
 from cloud import HEAT, KILLS, OUTSIDE, ROOT, WORK, Cluster, Tenant, configure_members, etcd_members, eventually, log, machines, run
 from services import start_s3
 from workloads import Availability, deploy_web, fetch, pod, start
@@ -34,6 +35,8 @@ STEPS: dict[str, Callable[[], None]] = {}
 # The steps about stacks, the autoscaler's provider for them, other COEs or images without kubeadm.
 HEAT_ONLY = {"stack_check", "autoscale", "swarm", "host_programs", "released_stack"}
 REAL_ADD_ONS = {function.__name__ for function in addons.STEPS}
+# They run on a cloud of their own, under the name `topology`.
+TOPOLOGY = [function.__name__ for function in topology.STEPS]
 OPENSTACK_ONLY = {"drift", "interrupted_rotation", *REAL_ADD_ONS, *(function.__name__ for function in maintenance.STEPS + sequences.STEPS)}
 
 
@@ -446,7 +449,7 @@ def released_stack() -> None:
     released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
 
 
-for further in [*accidents.STEPS, *maintenance.STEPS, *addons.STEPS, *sequences.STEPS]:
+for further in [*accidents.STEPS, *maintenance.STEPS, *addons.STEPS, *sequences.STEPS, *topology.STEPS]:
     step(further)
 
 
@@ -463,9 +466,12 @@ def leftovers() -> None:
 
 
 def main(names: list[str]) -> None:
+    names = [step for name in names for step in (TOPOLOGY if name == "topology" else [name])]
+    if set(names) & set(TOPOLOGY) and not topology.is_available():
+        sys.exit("these steps need a test cloud with OVN and three zones")
     if unknown := [name for name in names if name not in STEPS]:
         sys.exit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(STEPS)}")
-    for name in names or [name for name in STEPS if name not in (OPENSTACK_ONLY if HEAT else HEAT_ONLY)]:
+    for name in names or [name for name in STEPS if name not in (OPENSTACK_ONLY if HEAT else HEAT_ONLY) | set(TOPOLOGY)]:
         if name in REAL_ADD_ONS and not addons.DIRECTORY.is_dir():
             print(f"{name}: SKIPPED: TEST_CLOUD_ADDONS names no directory with the add-ons' programs and charts", flush=True)
             continue

@@ -50,9 +50,9 @@ impl Cache {
         (at.elapsed() < self.ttl).then_some(resolved)
     }
 
-    /// Stores a result, unless the lookup was skipped.
+    /// Stores a result, unless the lookup was skipped or the request is about to outdate it.
     pub(super) fn insert(&self, token: &Secret, reference: &Reference<'_>, resolved: &Resolved) {
-        if *resolved != Resolved::Skipped {
+        if *resolved != Resolved::Skipped && !matches!(reference, Reference::FreeFloatingIp(_)) {
             lock(&self.results).put(of(token, reference), (Instant::now(), resolved.clone()));
         }
     }

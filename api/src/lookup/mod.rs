@@ -17,6 +17,7 @@
 
 mod cache;
 mod classic;
+mod labelled;
 mod reference;
 mod spec;
 
@@ -29,6 +30,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
+pub(crate) use self::labelled::in_labels;
 pub use self::reference::Service;
 pub(crate) use self::spec::{cluster, flavor_size, machines, root_volume, template, version_in_use};
 use self::{
@@ -162,7 +164,7 @@ impl Lookups {
 
 /// Drops the catalog entries that lookups do not use.
 fn trim_catalog(mut token: Token) -> Token {
-    let services = [Target::NOVA, Target::GLANCE, Target::NEUTRON];
+    let services = [Target::NOVA, Target::GLANCE, Target::NEUTRON, Target::OCTAVIA];
     token.catalog.keep(&services.map(|service| service.kinds).concat());
     token
 }

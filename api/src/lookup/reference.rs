@@ -1,7 +1,7 @@
 //! Looks up one OpenStack resource and maps failures to API errors.
 
 use model::{Class, cluster::skew::KubeVersion, lookup::Found};
-use openstack_client::{Session, glance, neutron, nova};
+use openstack_client::{Collection, Session, glance, neutron, nova};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{error::Error, rest::decode::fields::shortened};
@@ -9,11 +9,11 @@ use crate::{error::Error, rest::decode::fields::shortened};
 /// An OpenStack service to query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Service {
-    /// For key pairs and flavors.
+    /// For key pairs, flavors and zones.
     Nova,
     /// For images.
     Glance,
-    /// For networks and subnets.
+    /// For networks, subnets, security groups, floating IPs and Octavia's flavors.
     Neutron,
 }
 
@@ -39,6 +39,11 @@ pub(super) enum Reference<'a> {
     FixedNetwork(&'a str),
     FixedSubnet(&'a str),
     Keypair(&'a str),
+    Zone(&'a str),
+    ExtraNetwork(&'a str),
+    SecurityGroup(&'a str),
+    FreeFloatingIp(&'a str),
+    BalancerFlavor(&'a str),
 }
 
 /// The result of a successful lookup.
@@ -46,8 +51,8 @@ pub(super) enum Reference<'a> {
 pub(super) enum Resolved {
     /// The service is not configured or not in the catalog.
     Skipped,
-    /// A key pair, which has only a name.
-    Keypair,
+    /// A resource whose properties do not matter.
+    Exists,
     /// An image, with its version of Kubernetes if it states one.
     Image { id: String, distro: String, kube_version: Option<KubeVersion> },
     /// A network, or a subnet with its address range.
@@ -59,7 +64,7 @@ pub(super) enum Resolved {
 impl Resolved {
     pub(super) fn id(&self) -> Option<String> {
         match self {
-            Self::Skipped | Self::Keypair => None,
+            Self::Skipped | Self::Exists => None,
             Self::Image { id, .. } | Self::Network { id, .. } | Self::Flavor { id, .. } => Some(id.clone()),
         }
     }
@@ -72,9 +77,15 @@ impl Resolved {
 impl Reference<'_> {
     pub(super) const fn service(&self) -> Service {
         match self {
-            Self::Keypair(_) | Self::Flavor(_) => Service::Nova,
+            Self::Keypair(_) | Self::Flavor(_) | Self::Zone(_) => Service::Nova,
             Self::Image(_) => Service::Glance,
-            Self::ExternalNetwork(_) | Self::FixedNetwork(_) | Self::FixedSubnet(_) => Service::Neutron,
+            Self::ExternalNetwork(_)
+            | Self::FixedNetwork(_)
+            | Self::FixedSubnet(_)
+            | Self::ExtraNetwork(_)
+            | Self::SecurityGroup(_)
+            | Self::FreeFloatingIp(_)
+            | Self::BalancerFlavor(_) => Service::Neutron,
         }
     }
 
@@ -87,6 +98,11 @@ impl Reference<'_> {
             Self::FixedNetwork(_) => "fixed network",
             Self::FixedSubnet(_) => "fixed subnet",
             Self::Keypair(_) => "keypair",
+            Self::Zone(_) => "availability zone",
+            Self::ExtraNetwork(_) => "extra network",
+            Self::SecurityGroup(_) => "security group",
+            Self::FreeFloatingIp(_) => "free floating IP",
+            Self::BalancerFlavor(_) => "load balancer flavor",
         }
     }
 
@@ -97,7 +113,12 @@ impl Reference<'_> {
             | Self::ExternalNetwork(ident)
             | Self::FixedNetwork(ident)
             | Self::FixedSubnet(ident)
-            | Self::Keypair(ident) => ident,
+            | Self::Keypair(ident)
+            | Self::Zone(ident)
+            | Self::ExtraNetwork(ident)
+            | Self::SecurityGroup(ident)
+            | Self::FreeFloatingIp(ident)
+            | Self::BalancerFlavor(ident) => ident,
         }
     }
 
@@ -130,7 +151,7 @@ impl Reference<'_> {
             single(things.into_iter().map(|found| Some(Resolved::Network { id: found.id, range: found.cidr })))
         };
         Ok(match self {
-            Self::Keypair(name) => nova::has_keypair(session, name).await?.then_some(Some(Resolved::Keypair)).into(),
+            Self::Keypair(name) => nova::has_keypair(session, name).await?.then_some(Some(Resolved::Exists)).into(),
             Self::Flavor(ident) => nova::flavor(session, ident)
                 .await?
                 .map(|flavor| Some(Resolved::Flavor { id: flavor.id, disk: flavor.disk, size: (flavor.vcpus, flavor.ram) }))
@@ -143,8 +164,19 @@ impl Reference<'_> {
                 single(glance::images(session, ident).await?.into_iter().map(resolved))
             }
             Self::ExternalNetwork(ident) => there(neutron::external_networks(session, ident).await?),
-            Self::FixedNetwork(ident) => there(neutron::networks(session, ident).await?),
+            Self::FixedNetwork(ident) | Self::ExtraNetwork(ident) => there(neutron::networks(session, ident).await?),
             Self::FixedSubnet(ident) => there(neutron::subnets(session, ident).await?),
+            Self::Zone(name) => exists(nova::zones(session).await?.iter().filter(|zone| zone == name)),
+            Self::SecurityGroup(ident) => exists(Collection::SECURITY_GROUPS.named(session, ident).await?.iter()),
+            Self::FreeFloatingIp(address) => {
+                let found = Collection::FLOATING_IPS.with(session, "floating_ip_address", address).await?;
+                exists(found.iter().filter(|found| found["port_id"].is_null()))
+            }
+            Self::BalancerFlavor(ident) => match Collection::BALANCER_FLAVORS.named(session, ident).await {
+                // Octavia may demand a role that only the driver's user has.
+                Err(error) if error.status() == Some(403) => Found::One(Some(Resolved::Skipped)),
+                found => exists(found?.iter().filter(|found| found["enabled"] != false)),
+            },
         })
     }
 
@@ -157,6 +189,10 @@ impl Reference<'_> {
             _ => Error::invalid(words),
         }
     }
+}
+
+fn exists<T>(things: impl Iterator<Item = T>) -> Found<Option<Resolved>> {
+    single(things.map(|_| Some(Resolved::Exists)))
 }
 
 fn single<T>(mut things: impl Iterator<Item = T>) -> Found<T> {

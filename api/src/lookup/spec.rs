@@ -49,7 +49,7 @@ impl Facts {
                         ids.master_flavor = id;
                     }
                 }
-                (Reference::Image(_) | Reference::FixedSubnet(_) | Reference::Keypair(_), _) => {}
+                _ => {}
             }
         }
         facts
@@ -73,7 +73,7 @@ pub(crate) async fn template(call: &Call<'_>, spec: &mut TemplateSpec, before: O
             match resolved {
                 Resolved::Image { distro: found, .. } => distro = Some(found),
                 Resolved::Flavor { disk: 0, .. } if root_volume(&spec.labels) == 0 => return Err(diskless(reference.ident())),
-                Resolved::Flavor { .. } | Resolved::Network { .. } | Resolved::Keypair | Resolved::Skipped => {}
+                Resolved::Flavor { .. } | Resolved::Network { .. } | Resolved::Exists | Resolved::Skipped => {}
             }
         }
     }

@@ -16,9 +16,13 @@ async fn server() -> Server {
 
 /// Lets the member also announce `heat`, and starts an owner that completes every operation.
 pub(crate) async fn with_heat(server: Server) -> Server {
+    with_driver(server, "heat").await
+}
+
+pub(crate) async fn with_driver(server: Server, driver: &str) -> Server {
     let reading = server.handle.read(raft::Consistency::Linearizable, soon()).await.unwrap();
     let mut member = member::query::all(&*reading.view).unwrap().remove(0);
-    member.drivers.push("heat".to_owned());
+    member.drivers.push(driver.to_owned());
     server.handle.write(Write::system(Command::MemberStarted(MemberStarted { member })), soon()).await.unwrap();
     owner::start(&server);
     server

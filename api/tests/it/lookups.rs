@@ -12,7 +12,7 @@ use testkit::backend::{
 };
 
 use crate::{
-    admission::with_heat,
+    admission::{with_driver, with_heat},
     cloud,
     clusters::settled,
     owner,
@@ -128,6 +128,35 @@ async fn existing_resources_are_accepted_and_image_sets_the_distro() {
     bed.post("/v1/clusters", &cluster(json!({}))).await.is(202);
     let by_id = template(json!({ "name": "id", "image_id": "11111111-2222-3333-4444-555555555555" }));
     assert_eq!(bed.post("/v1/baymodels", &by_id).await.is(201).json()["cluster_distro"], "fedora-atomic");
+}
+
+#[tokio::test]
+async fn a_label_that_names_a_missing_resource_is_refused_in_creations_changes_and_groups() {
+    let mut bed = forgetful().await;
+    bed.server = with_driver(bed.server, "openstack").await;
+    let post = async |path: &str, body: &str| bed.server.post(path, body).at("1.14").send().await;
+    bed.resources("subnets", |all| all[0]["cidr"] = "192.0.2.0/24".into());
+    bed.resources("floatingips", |all| all.push(json!({"id": "f", "floating_ip_address": "203.0.113.9", "port_id": "taken"})));
+    post(
+        "/v1/clustertemplates",
+        &template(json!({"coe": "kubernetes", "driver": "openstack", "master_lb_enabled": true, "keypair_id": null})),
+    )
+    .await
+    .is(201);
+    let of_groups = [("availability_zones", "nova moon"), ("extra_network_names", "inner moon"), ("extra_security_groups", "moon")];
+    for (name, value) in of_groups.into_iter().chain([("control_plane_availability_zones", "moon"), ("master_lb_flavor", "moon")]) {
+        refused(post("/v1/clusters", &cluster(json!({"labels": {name: value}}))).await, 400, "moon");
+    }
+    for (name, cause) in [("api_server_floating_ip", "free floating IP"), ("api_server_fixed_ip", "192.0.2.0/24")] {
+        refused(post("/v1/clusters", &cluster(json!({"labels": {name: "203.0.113.9"}}))).await, 400, cause);
+    }
+    post("/v1/clusters", &cluster(json!({"labels": {"availability_zones": "nova", "api_server_fixed_ip": "192.0.2.9"}}))).await.is(202);
+    settled(&bed.server, "/v1/clusters/c", "CREATE_COMPLETE").await;
+    for (name, value) in of_groups {
+        let patch = json!([{"op": "add", "path": format!("/labels/{name}"), "value": value}]);
+        refused(bed.server.patch("/v1/clusters/c", &patch.to_string()).send().await, 400, "moon");
+        refused(post("/v1/clusters/c/nodegroups", &json!({"name": "g", "labels": {name: value}}).to_string()).await, 400, "moon");
+    }
 }
 
 #[tokio::test]

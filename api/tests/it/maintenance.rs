@@ -1,13 +1,18 @@
 //! Changes with their plans, snapshots, short-lived credentials and the version catalog. No owner acts on these clusters.
 
 use model::{
-    cluster::Observed,
-    command::Observation,
+    Command,
+    cluster::{Observed, change::Target},
+    command::{ClusterChange, Observation},
+    node::Node,
     operation::{Kind, State},
 };
 use serde_json::{Value, json};
 
-use crate::{observed::OwnedCluster, server::Answer};
+use crate::{
+    observed::{OwnedCluster, node},
+    server::Answer,
+};
 
 async fn native() -> OwnedCluster {
     OwnedCluster::create("openstack", "kubernetes", json!({"master_lb_enabled": true, "node_count": 2})).await
@@ -59,6 +64,37 @@ async fn a_patch_starts_a_change_that_shows_once_it_has_succeeded() {
         let answer = cluster.send("PATCH", rest, &patch, false).await.is(400);
         assert!(answer.text.contains(reason), "{}", answer.text);
     }
+}
+
+#[tokio::test]
+async fn an_older_cluster_adopts_the_newer_labels_only_by_a_change_of_one_that_succeeds() {
+    let cluster = native().await;
+    // This spec has no version of its labels.
+    let (target, operation) = (Box::new(Target { master_count: 1, ..Target::default() }), uuid::Uuid::from_u128(7).into());
+    let change = ClusterChange { id: cluster.id, operation, target, max_batch_size: 1, ..ClusterChange::default() };
+    let actor = Some(model::Actor { all_projects: true, ..model::Actor::default() });
+    let write = raft::Write { actor, ..raft::Write::system(Command::ClusterChange(change)) };
+    cluster.server.handle.write(write, crate::server::soon()).await.unwrap();
+    cluster.end(State::Succeeded).await;
+    for (label, value, result, version) in [
+        ("ssh_allowed_cidrs", "none", State::Failed, model::VERSION),
+        ("kubelet_options", "--v=2", State::Succeeded, 0),
+        ("master_lb_allowed_cidrs", "192.0.2.0/24", State::Succeeded, model::VERSION),
+        ("kubelet_options", "--v=3", State::Succeeded, model::VERSION),
+    ] {
+        cluster.send("PATCH", "", &set(&format!("/labels/{label}"), value), false).await.is(202);
+        assert_eq!(cluster.end(result).await.target.unwrap().spec.label_version, version, "{label}");
+    }
+}
+
+#[tokio::test]
+async fn a_shrinking_group_loses_its_broken_nodes_and_then_those_of_its_fullest_zones() {
+    let cluster = OwnedCluster::create("openstack", "kubernetes", json!({"node_count": 6})).await;
+    let worker = |(index, zone): (u8, char)| Node { zone: Some(zone.to_string()), not_ready: index == 0, ..node(false, index) };
+    cluster.see((0..).zip("aabbcc".chars()).map(worker).collect()).await;
+    cluster.resize(json!({"node_count": 3})).await.is(202);
+    let leaving = cluster.end(State::Succeeded).await.roll.unwrap().resume();
+    assert_eq!(Vec::from_iter(leaving.into_iter().map(|node| node.name)), ["minion-000000", "minion-000005", "minion-000003"]);
 }
 
 #[tokio::test]

@@ -156,6 +156,7 @@ pub(crate) fn from_record(node: &Node) -> Option<ObservedNode> {
         address: node.address.clone(),
         image: node.image_id.clone(),
         group: Some(node.group.clone()?),
+        zone: node.zone.clone(),
         master: node.master,
         ready: true,
         ..ObservedNode::default()
@@ -240,6 +241,7 @@ pub(crate) fn record(cluster: ClusterId, seen: &ObservedNode) -> Node {
         image_id: seen.image.clone(),
         external_id: Some(seen.external_id.clone()),
         group: seen.group.clone(),
+        zone: seen.zone.clone(),
         master: seen.master,
         not_ready: !seen.ready,
         ..Node::default()

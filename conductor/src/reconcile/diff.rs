@@ -168,6 +168,6 @@ fn machines(nodes: &[Node], seen: &PollResult) -> Option<Vec<ObservedNode>> {
 
 fn alike(old: &Node, new: &Node) -> bool {
     let shown = |node: &Node| (node.id, node.name.clone(), node.address.clone(), node.image_id.clone());
-    let kept = |node: &Node| (node.external_id.clone(), node.group.clone(), node.master, node.not_ready);
+    let kept = |node: &Node| (node.external_id.clone(), node.group.clone(), node.zone.clone(), node.master, node.not_ready);
     shown(old) == shown(new) && kept(old) == kept(new)
 }

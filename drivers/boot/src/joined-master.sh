@@ -98,10 +98,19 @@ join_masters() {
     run_kubeadm join --config "$folder/join.yaml"
 }
 
+# By a patch, because a flag in kubeadm's shared configuration would need a write that a webhook can refuse.
+install_encryption() {
+    [ -s "$folder/encryption.yaml" ] || return 0
+    install -m 600 "$folder/encryption.yaml" "$pki/encryption.yaml"
+    printf '[{"op": "add", "path": "/spec/containers/0/command/-", "value": "--encryption-provider-config=%s"}]\n' "$pki/encryption.yaml" \
+        >/etc/kubernetes/patches/kube-apiserver-encryption+json.json
+}
+
 start_control_plane() {
     keep /var/lib/etcd
     mkdir -p /var/lib/etcd
     clean_up
+    install_encryption
     [ -z "$KEYSTONE_AUTH" ] || write_keystone_auth_config
     case $START in
     init) run_kubeadm init --config "$folder/init.yaml" --skip-token-print ;;

@@ -58,7 +58,7 @@ pub fn docker_volume(desired: &DesiredCluster, own: Option<u32>) -> Result<u32, 
 /// Returns the networks that may reach the API; none if all may.
 pub fn allowed_cidrs(labels: &Labels) -> Result<Vec<String>, Error> {
     let mut all = Vec::new();
-    for label in [labels::MASTER_LB_ALLOWED_CIDRS, labels::API_MASTER_LB_ALLOWED_CIDRS] {
+    for label in labels::API_RANGES {
         all.extend(label.text(labels)?.and_then(labels::cidrs).iter().flatten().map(Cidr::to_string));
     }
     all.sort();

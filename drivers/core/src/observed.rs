@@ -83,6 +83,8 @@ pub struct ObservedNode {
     pub image: Option<String>,
     /// The node group's name, if the provisioner has groups.
     pub group: Option<String>,
+    /// Its zone, if its group is spread over several.
+    pub zone: Option<String>,
     /// Whether the node is a master.
     pub master: bool,
     /// Whether the node can run workloads.

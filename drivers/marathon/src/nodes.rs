@@ -93,6 +93,7 @@ fn node(agent: Agent) -> ObservedNode {
         address,
         image: None,
         group: None,
+        zone: None,
         master: false,
         ready: agent.active,
         processors: u32::try_from(whole(agent.resources.cpus)).unwrap_or(u32::MAX),

@@ -6,20 +6,20 @@ use drivers_cloud::{
     resources::{self, BARE_METAL, LoadBalancer, Placement},
 };
 use drivers_core::{DesiredCluster, Error};
-use labels::Labels;
+use labels::{Label, Labels};
 use model::{
     cluster::upgrade::relabel,
     driver::{Capabilities, Setting, Subject},
     ledger::{Inventory, LedgerRow},
     network::{Cidr, ClusterRanges},
-    nodegroup::NodeGroup,
+    nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup, ROLE_WORKER},
     operation::{Machine, Operation},
     plan::{Records, ServerChange},
     snapshot::Snapshot,
     template::TemplateSpec,
 };
 
-use super::{MAX_NODES, NAME, api_server::ApiServer, definition, describe, forecast, resolve, state::State};
+use super::{MAX_NODES, NAME, api_server::ApiServer, definition, describe, forecast, networks, resolve, state::State};
 
 /// The declaration of the driver `openstack`.
 #[derive(Debug)]
@@ -41,7 +41,18 @@ pub(super) fn check(desired: &DesiredCluster, masters: u32) -> Result<(), Error>
     Placement::of(labels, false)?;
     LoadBalancer::of(labels)?;
     check_labels(desired.subject(), labels, Setting::Label)?;
+    networks::check(desired)?;
+    for name in [DEFAULT_MASTER, DEFAULT_WORKER] {
+        let group = NodeGroup { name: name.to_owned(), role: ROLE_WORKER.to_owned(), is_default: true, ..NodeGroup::default() };
+        resolve::draft(&[], desired, &group, "")?;
+    }
     ApiServer::of(labels, &Options::of(desired)?.api_server).map(drop)
+}
+
+/// Runs the checks of a node group that need no cloud.
+pub(super) fn check_group(desired: &DesiredCluster, group: &NodeGroup) -> Result<(), Error> {
+    resolve::draft(&[], desired, group, "")?;
+    check_labels(desired.subject(), &group.labels, Setting::Group)
 }
 
 /// Validates the labels that have an effect. The API checks the others only in requests, since old clusters may have invalid values.
@@ -112,11 +123,13 @@ impl Capabilities for OpenStackCapabilities {
     }
 
     fn check_new_group(&self, subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
-        let volume = resources::docker_volume(&desired(subject), group.docker_volume_size);
-        volume
-            .and_then(|_| Placement::of(&group.labels, false))
-            .and(check_labels(subject, &group.labels, Setting::Group))
-            .map_err(|error| error.to_string())
+        // Releases have accepted Magnum's labels with a warning.
+        let mut own = labels::ALL.iter().filter(|label| label.is_per_group && !label.name.starts_with(labels::EXTRA_NETWORK_NAME.name));
+        let is_set = |label: &Label| label.given(&group.labels).is_some_and(|value| label.given(&subject.cluster.labels) != Some(value));
+        if let Some(Label { name, .. }) = own.find(|label| label.is_dormant(subject.cluster) && is_set(label)) {
+            return Err(format!("the label {name} is newer than this cluster; first set a newer label on it, such as ssh_allowed_cidrs"));
+        }
+        check_group(&desired(subject), group).map_err(|error| error.to_string())
     }
 
     fn check_node_labels(&self, _subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
@@ -130,7 +143,16 @@ impl Capabilities for OpenStackCapabilities {
     fn check_template(&self, subject: Subject<'_>, to: &TemplateSpec) -> Result<(), String> {
         let mut after = desired(Subject { template: to, ..subject });
         relabel(&mut after.spec.labels, subject.template, to, true);
-        definition::check_settings(&desired(subject), &after).map_err(|error| format!("cannot upgrade: {error}"))
+        // A template without a label must not leave the cluster less protected, nor one with it seem more so.
+        for label in [labels::SSH_ALLOWED_CIDRS, labels::SECRETS_ENCRYPTION] {
+            let new = label.given(&after.spec.labels);
+            if label.given(&subject.cluster.labels) != new && new.is_some() == label.is_dormant(subject.cluster) {
+                return Err(format!("cannot upgrade: the template would change the label {}; update the cluster first", label.name));
+            }
+        }
+        definition::keep_api_ranges(&desired(subject), &after, "by a template; update the cluster first")
+            .and_then(|()| definition::check_settings(&desired(subject), &after))
+            .map_err(|error| format!("cannot upgrade: {error}"))
     }
 
     fn maintains_clusters(&self) -> bool {

@@ -16,8 +16,9 @@ use model::{
 use serde_json::json;
 
 use super::{
-    capabilities, resolve, slots,
+    capabilities, control_plane, resolve, slots,
     state::{Boot, Slot, State},
+    zones,
 };
 
 /// Returns the definition of a group's new nodes.
@@ -29,7 +30,8 @@ pub(super) fn with_flavor(desired: &DesiredCluster, group: &NodeGroup, flavor: &
     let (own, is_master) = (resolve::labels_of(desired, group), group.name == DEFAULT_MASTER);
     let of_cluster =
         defining(desired, &desired.spec.labels, |change| change == Change::AllNodes || (is_master && change == Change::Masters));
-    let settings = [of_cluster, defining(desired, own, |change| change == Change::Group)].concat();
+    let settings =
+        [of_cluster, defining(desired, own, |change| change == Change::Group || (!is_master && change == Change::Workers))].concat();
     let taints = Vec::from_iter(group.node_taints.iter().map(|taint| (&taint.key, &taint.value, &taint.effect)));
     digest(&json!([flavor, settings, group.node_labels, taints]).to_string()).chars().take(16).collect()
 }
@@ -66,25 +68,38 @@ pub(super) fn check_settings(before: &DesiredCluster, after: &DesiredCluster) ->
     if ranges(before)? != ranges(after)? {
         return Err(fixed("the address ranges of pods and services"));
     }
-    match changed(&before.spec.labels, &after.spec.labels).find(|label| label.change == Change::Fixed) {
+    control_plane::check_provider(before, after, false)?;
+    match changed(&before.spec.labels, &after.spec.labels).find(|label| label.change == Change::Fixed && !label.is_dormant(&after.spec)) {
         Some(Label { name, .. }) => Err(fixed(&format!("the label {name}"))),
         None => capabilities::check(after, model::nodegroup::query::counts(&after.groups).masters),
     }
 }
 
+/// Fails with this remedy if the API's allowed ranges differ.
+pub(super) fn keep_api_ranges(before: &DesiredCluster, after: &DesiredCluster, remedy: &str) -> Result<(), Error> {
+    match labels::API_RANGES.iter().find(|label| label.given(&before.spec.labels) != label.given(&after.spec.labels)) {
+        Some(Label { name, .. }) => Err(Error::Refused(format!("the label {name} cannot be changed {remedy}"))),
+        None => Ok(()),
+    }
+}
+
 fn check(before: &DesiredCluster, after: &DesiredCluster) -> Result<(), Error> {
     check_settings(before, after)?;
+    if after.spec.label_version == 0 {
+        keep_api_ranges(before, after, "until the operator has run `jeroboam upgrade finalize`")?;
+    }
+    let adopts_labels = before.spec.label_version != after.spec.label_version;
     for Label { name, change, .. } in changed(&before.spec.labels, &after.spec.labels) {
         let Change::Elsewhere(remedy) = change else { continue };
         return Err(Error::Refused(format!("the label {name} cannot be changed; {remedy} instead")));
     }
-    for (old, new) in before.groups.iter().zip(&after.groups).filter(|(old, new)| old != new) {
+    for (old, new) in before.groups.iter().zip(&after.groups).filter(|(old, new)| old != new || adopts_labels) {
         if let Some(Label { name, .. }) =
             changed(&old.labels, &new.labels).find(|label| label.is_per_group && label.change == Change::Fixed)
         {
             return Err(Error::Refused(format!("the label {name} cannot be changed; create another node group instead")));
         }
-        resolve::draft(&[], after, new, "")?;
+        capabilities::check_group(after, new)?;
         cloud::capabilities::check_node_labels(new).map_err(Error::Refused)?;
     }
     Ok(())
@@ -112,10 +127,16 @@ pub(super) fn divergence(desired: &DesiredCluster, state: &State) -> Option<Stri
         let (nodes, wanted) =
             (|| state.slots.values().map(Slot::serving).filter(|slot| slot.machine.group == group.name), of(desired, group));
         let count = nodes().filter(|slot| slot.is_master() || !slot.has_failed()).count();
+        let (zones, encrypts) = (zones::of(desired, group).unwrap_or_default(), control_plane::should_encrypt(desired));
         let difference = if nodes().any(|slot| has_other_image(desired, group, slot)) {
             "nodes with the image of an unfinished upgrade; finish or undo it".to_owned()
         } else if nodes().any(|slot| slot.machine.definition.as_ref().is_some_and(|own| *own != wanted)) {
             "nodes with the settings of an unfinished change; repeat or undo it".to_owned()
+        } else if !state.misplaced(&zones, &Vec::from_iter(nodes().filter(|slot| slot.is_master() || !slot.has_failed())), false).is_empty()
+        {
+            "nodes that are not spread over its zones; set the list of zones again".to_owned()
+        } else if nodes().any(|slot| slot.is_master() && encrypts && !slot.machine.encrypts()) {
+            "nodes that do not encrypt Secrets yet; set the label secrets_encryption again".to_owned()
         } else {
             (count != slots::size(group)).then(|| format!("{count} nodes instead of {}; resize it", slots::size(group)))?
         };
@@ -125,7 +146,11 @@ pub(super) fn divergence(desired: &DesiredCluster, state: &State) -> Option<Stri
 }
 
 pub(super) fn of_masters(desired: &DesiredCluster) -> Result<String, Error> {
-    Ok(of(desired, super::require(desired.groups.iter().find(|group| group.name == DEFAULT_MASTER))?))
+    Ok(of(desired, master_group(desired)?))
+}
+
+pub(super) fn master_group(desired: &DesiredCluster) -> Result<&NodeGroup, Error> {
+    super::require(desired.groups.iter().find(|group| group.name == DEFAULT_MASTER))
 }
 
 /// Fails if a master lacks the settings of `desired`.
@@ -140,6 +165,13 @@ pub(super) fn check_masters(desired: &DesiredCluster, state: &State) -> Result<(
 /// Checks a change, and returns the nodes that it replaces or removes, masters first.
 pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &State) -> Result<Vec<Reference>, Error> {
     check(before, after)?;
+    let encrypts = control_plane::should_encrypt(after);
+    control_plane::check_provider(before, after, state.masters().any(|slot| slot.machine.encrypts()))?;
+    let starts_encrypting = encrypts && !control_plane::should_encrypt(before) && state.masters().count() > 1;
+    if let Some(master) = state.without_secrets_key().next().filter(|_| starts_encrypting) {
+        let remedy = "first set the label secrets_encryption to false, which gives all masters the key, and then to true";
+        return Err(Error::Refused(format!("{} could not read encrypted Secrets; {remedy}", master.name())));
+    }
     let is_same = |(old, new)| of(before, old) == of(after, new);
     let replaces_workers = match check_images(after, state) {
         Ok(()) => true,
@@ -152,14 +184,25 @@ pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &
     let mut nodes: Vec<&Slot> = Vec::new();
     for (old, new) in before.groups.iter().zip(&after.groups).filter(|(_, new)| !new.leaves()) {
         let (stored, wanted) = (of(before, old), of(after, new));
+        let own = state.slots.values().filter(|slot| slot.machine.group == new.name);
+        let (zones, working) = (zones::of(after, new)?, Vec::from_iter(own.clone().filter(|slot| slot.is_master() || !slot.has_failed())));
+        let has_new_zones = zones::of(before, old).ok().as_ref() != Some(&zones);
+        // One whose zone the cloud has chosen does not keep the workers from spreading.
+        let is_meant = |slot: &Slot| slot.machine.zone().or(labels::CONTROL_PLANE_AVAILABILITY_ZONES.given(new_labels)).is_some();
+        if has_new_zones && own.clone().any(|slot| state.is_pinned(slot) && slot.machine.is_outside(&zones) && is_meant(slot)) {
+            return Err(Error::Refused("the only master must stay in the zone of its volume; go to three masters first".to_owned()));
+        }
+        let misplaced = state.misplaced(&zones, &working, has_new_zones);
+        // A failed change may have left two masters, and their number must be able to change first.
+        let is_resized = new.name == DEFAULT_MASTER && working.len() != slots::size(new) && !has_new_zones;
         let is_outdated = |slot: &&Slot| match &slot.machine.definition {
+            _ if !is_resized && (misplaced.contains(&slot.id) || (slot.is_master() && encrypts && !slot.machine.encrypts())) => true,
             Some(definition) => *definition != wanted,
             // It has booted before definitions were recorded, and so before masters followed the add-ons in the API.
             None => stored != wanted || (slot.is_master() && changes_addons),
         };
-        let own = state.slots.values().filter(|slot| slot.machine.group == new.name);
         if new.name == DEFAULT_MASTER {
-            nodes.splice(0..0, masters(own.collect(), slots::size(new), is_outdated)?);
+            nodes.splice(0..0, masters(own.collect(), slots::size(new), &zones, is_outdated)?);
         } else if replaces_workers {
             // Every operation gives up the workers that have failed to boot.
             nodes.extend(own.filter(|slot| !slot.has_failed() && (is_outdated(slot) || has_other_image(after, new, slot))));
@@ -167,7 +210,8 @@ pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &
     }
     if let Some(master) = nodes.first().filter(|slot| state.is_permanent(slot)) {
         state.check_restart(master)?;
-        let of_volume = [labels::AVAILABILITY_ZONE.name, labels::DOCKER_VOLUME_TYPE.name];
+        let has_list = !zones::of(after, master_group(after)?)?.is_empty();
+        let of_volume = [labels::DOCKER_VOLUME_TYPE.name, if has_list { "" } else { labels::AVAILABILITY_ZONE.name }];
         if master.volume.is_some() && changed(old_labels, new_labels).any(|label| of_volume.contains(&label.name)) {
             return Err(fixed("the zone or the type of the only master's volume"));
         }
@@ -183,13 +227,20 @@ pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &
 }
 
 /// Returns the surplus of masters, those that have not booted and the newest first; or else those to replace.
-fn masters(mut all: Vec<&Slot>, size: usize, is_outdated: impl Fn(&&Slot) -> bool) -> Result<Vec<&Slot>, Error> {
+fn masters<'a>(
+    mut all: Vec<&'a Slot>,
+    size: usize,
+    zones: &[String],
+    is_outdated: impl Fn(&&Slot) -> bool,
+) -> Result<Vec<&'a Slot>, Error> {
     let count = all.len();
-    all.sort_by_key(|slot| (slot.boot != Boot::Up, slot.id.index));
+    zones::sort_for_removal(&mut all);
     let surplus = all.split_off(size.min(count));
     if count != size && all.iter().any(&is_outdated) {
         return Err(Error::Refused("the number of masters cannot change together with their settings; make two changes".to_owned()));
     }
     all.retain(|slot| is_outdated(slot) || slot.has_failed());
+    // The zone that was dropped may be dead, and no other master is replaced while one is down.
+    all.sort_by_key(|slot| !slot.machine.is_outside(zones));
     Ok(surplus.into_iter().rev().chain(all).collect())
 }

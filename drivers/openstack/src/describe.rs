@@ -38,6 +38,7 @@ pub(super) fn nodes(state: &State) -> Vec<ObservedNode> {
         address: slot.address(),
         image: Some(slot.machine.image.clone()),
         group: Some(slot.machine.group.clone()),
+        zone: slot.machine.listed_zone().map(str::to_owned),
         master: slot.is_master(),
         ready: slot.boot == Boot::Up,
         ..ObservedNode::default()

@@ -1,5 +1,7 @@
 //! Turns a call into changes of the intended nodes. Each is repeated until it is complete. `masters` has those that give up a master.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use drivers_cloud::kubeadm;
 use drivers_core::{Error, NodeEdit};
 use model::{nodegroup::NodeGroup, snapshot::Snapshot, template::TemplateSpec};
@@ -10,6 +12,7 @@ use super::{
     resolve, scaling, slots,
     state::{MASTERS, Machine, Shape, Slot, State},
     step::Step,
+    zones::{self, Spread},
 };
 
 /// The change that a call asks for.
@@ -40,8 +43,7 @@ impl Step<'_> {
             Edit::Nodes(NodeEdit::Replace(node)) => {
                 let nodes = &[node.to_owned()];
                 self.replace_masters(|state, slot| is_due(state, slot, nodes), None, Half::Finish).await?;
-                self.state.remove_workers(|slot| slot.is_among(nodes));
-                self.grow().await
+                self.replace_workers(|slot| slot.is_among(nodes)).await
             }
             Edit::Nodes(NodeEdit::AddSuccessors(nodes)) => {
                 self.remove_surplus_masters(nodes, Half::Prepare).await?;
@@ -77,19 +79,28 @@ impl Step<'_> {
             let (leaving, staying): (Vec<_>, Vec<_>) = self.state.of_group(&slots::prefix(group)).map(&leaves).partition(|leaves| *leaves);
             if !leaving.is_empty() {
                 let image = to.map_or(resolve::image_of(desired, group), |to| &to.image_id);
-                self.add(group, image, slots::size(group).saturating_sub(staying.len())).await?;
+                self.add(group, image, slots::size(group).saturating_sub(staying.len()), &leaves, false).await?;
             }
         }
         Ok(())
     }
 
     /// Adds nodes to every group that is below its size.
-    pub(super) async fn grow(&mut self) -> Result<(), Error> {
-        let desired = self.desired;
+    async fn grow(&mut self) -> Result<(), Error> {
+        self.replace_workers(|_| false).await
+    }
+
+    /// Removes the selected workers, and brings every group to its size.
+    pub(super) async fn replace_workers(&mut self, selects: impl Fn(&Slot) -> bool) -> Result<(), Error> {
+        let leaving =
+            BTreeSet::from_iter(self.state.slots.values().filter(|slot| !slot.is_master() && selects(slot)).map(|slot| slot.id.clone()));
+        let (desired, leaves) = (self.desired, |slot: &Slot| leaving.contains(&slot.id));
         for group in &desired.groups {
-            let missing = slots::size(group).saturating_sub(self.state.of_group(&slots::prefix(group)).count());
-            self.add(group, resolve::image_of(desired, group), missing).await?;
+            let missing =
+                slots::size(group).saturating_sub(self.state.of_group(&slots::prefix(group)).filter(|slot| !leaves(slot)).count());
+            self.add(group, resolve::image_of(desired, group), missing, leaves, slots::prefix(group) != MASTERS).await?;
         }
+        self.state.remove_workers(leaves);
         if scaling::is_enabled(&desired.spec) { self.record_shapes().await } else { Ok(()) }
     }
 
@@ -97,9 +108,10 @@ impl Step<'_> {
         let (desired, mut known) = (self.desired, std::mem::take(&mut self.state.head.shapes));
         for group in desired.groups.iter().filter(|group| slots::prefix(group) != MASTERS && !group.leaves()) {
             let (prefix, image) = (slots::prefix(group), resolve::image_of(desired, group));
-            let shape_of = |Machine { node, definition, .. }: &Machine| Shape {
+            let shape_of = |Machine { node, definition, is_spread, .. }: &Machine| Shape {
                 flavor: node.flavor.clone(),
-                zone: node.zone.clone(),
+                zone: node.zone.clone().filter(|_| !is_spread),
+                resources: BTreeMap::new(),
                 definition: definition.clone(),
             };
             let (definition, newest) =
@@ -113,12 +125,22 @@ impl Step<'_> {
                     Err(error) => return Err(error),
                 },
             };
-            self.state.head.shapes.insert(prefix, shape);
+            let labels = resolve::active_labels(desired, group);
+            let resources = labels::NODE_RESOURCES.list(&labels)?.into_iter().filter_map(labels::resource);
+            let resources = resources.map(|(name, amount)| (name.to_owned(), amount)).collect();
+            self.state.head.shapes.insert(prefix, Shape { resources, ..shape });
         }
         Ok(())
     }
 
-    async fn add(&mut self, group: &NodeGroup, image: &str, count: usize) -> Result<(), Error> {
+    async fn add(
+        &mut self,
+        group: &NodeGroup,
+        image: &str,
+        count: usize,
+        leaves: impl Fn(&Slot) -> bool,
+        avoids_zones: bool,
+    ) -> Result<(), Error> {
         if count == 0 {
             return Ok(());
         }
@@ -126,11 +148,17 @@ impl Step<'_> {
             return Err(Error::Refused(format!("a cluster of the driver openstack can have at most {MAX_NODES} nodes")));
         }
         let machine = match slots::prefix(group) == MASTERS {
-            true => self.define_master(None).await?,
+            true => self.define_master(None, None).await?,
             false => resolve::machine(&self.session, self.state.require_config()?, self.desired, group, image).await?,
         };
         let (cluster, prefix) = (format!("jeroboam-{}", self.desired.id), slots::prefix(group));
-        (0..count).for_each(|_| self.state.add(&cluster, &prefix, machine.clone()));
+        let mut spread = Spread::new(&zones::of(self.desired, group)?, self.state.of_group(&prefix).map(|slot| &slot.machine));
+        self.state.of_group(&prefix).filter(|slot| leaves(slot)).for_each(|slot| spread.vacate(&slot.machine));
+        if avoids_zones {
+            spread.avoid(&self.state, &machine.node.flavor.id);
+        }
+        let volume_zones = self.state.require_config()?.volume_zones.clone();
+        (0..count).for_each(|_| self.state.add(&cluster, &prefix, spread.place(machine.clone(), &volume_zones)));
         Ok(())
     }
 }

@@ -12,13 +12,14 @@ use model::{
 use super::{
     resolve, slots,
     snapshot::KnownNodes,
-    state::{Boot, MASTERS, Slot, State},
+    state::{MASTERS, Slot, State},
+    zones::{self, Spread},
 };
 
 fn server(name: String, id: Option<String>, node: &Node) -> Server {
     let volumes = [&node.boot_volume, &node.data_volume].into_iter().flatten().map(|volume| volume.size_gb).collect();
     let size = Some((node.flavor.cores, node.flavor.ram_mb)).filter(|(cores, _)| *cores > 0);
-    Server { name, id, flavor: node.flavor.id.clone(), size, volumes, has_floating_ip: node.floating_ip }
+    Server { name, id, flavor: node.flavor.id.clone(), size, zone: node.zone.clone(), volumes, has_floating_ip: node.floating_ip }
 }
 
 /// `desired` is the state that the operation aims at, and `image` that of an upgrade.
@@ -41,39 +42,47 @@ pub(super) fn servers(
         let (mut leaving, mut staying): (Vec<_>, Vec<_>) = own.into_iter().partition(|slot| leaves(slot));
         leaving.sort_by_key(|slot| named.iter().position(|id| *id == slot.external_id()));
         if (kind.leads() || kind == Kind::ClusterChange) && prefix != MASTERS {
-            staying.sort_by_key(|slot| slot.boot != Boot::Up);
+            zones::sort_for_removal(&mut staying);
             leaving.extend(staying.split_off(slots::size(group).min(staying.len())));
         }
         let grows = kind != Kind::ClusterUpgrade || !leaving.is_empty();
         let missing = if grows { slots::size(group).saturating_sub(staying.len()) } else { 0 };
-        changes.extend(of_group(desired, group, state, leaving.into_iter().chain(failed), missing)?);
+        let batch = operation.roll.as_ref().map(|roll| roll.batch_max as usize).filter(|max| *max > 0 && known.is_none());
+        let batch = if prefix == MASTERS { 1 } else { batch.unwrap_or(usize::MAX) };
+        changes.extend(of_group(desired, group, state, &[leaving, failed].concat(), (missing, batch))?);
     }
     Ok(changes)
 }
 
 /// Pairs the nodes that leave a group with the `missing` ones. A master's successor has its name.
-fn of_group<'a>(
+fn of_group(
     desired: &DesiredCluster,
     group: &NodeGroup,
     state: &State,
-    mut leaving: impl Iterator<Item = &'a Slot>,
-    missing: usize,
+    leaving: &[&Slot],
+    (missing, batch): (usize, usize),
 ) -> Result<Vec<ServerChange>, Error> {
-    let (prefix, mut node) = (slots::prefix(group), resolve::draft(&[], desired, group, "")?.node);
+    let (prefix, mut machine) = (slots::prefix(group), resolve::draft(&[], desired, group, "")?);
+    let counts = |slot: &&Slot| slot.is_master() || !slot.has_failed();
+    let mut spread = Spread::new(&zones::of(desired, group)?, state.of_group(&prefix).filter(counts).map(|slot| &slot.machine));
+    let node = &mut machine.node;
     node.flavor =
         state.slots.values().map(|slot| &slot.machine.node.flavor).find(|known| known.id == node.flavor.id).unwrap_or(&node.flavor).clone();
     let mut indexes = state.head.next_index.get(&prefix).copied().unwrap_or_default()..;
-    let change = |old: Option<&Slot>, name: Option<String>| ServerChange {
+    let change = |old: Option<&Slot>, new: Option<Server>| ServerChange {
         group: group.name.clone(),
         old: old.map(|slot| server(slot.name(), slot.server.clone(), &slot.machine.node)),
-        new: name.map(|name| server(name, None, &node)),
+        new,
     };
     let mut changes = Vec::new();
-    for _ in 0..missing {
-        let old = leaving.next();
+    for position in 0..missing {
+        if position.is_multiple_of(batch) {
+            leaving.iter().copied().skip(position).take(batch).filter(counts).for_each(|slot| spread.vacate(&slot.machine));
+        }
+        let old = leaving.get(position).copied();
         let name = old.filter(|slot| slot.is_master()).map_or_else(|| slots::name(&prefix, indexes.next().unwrap_or_default()), Slot::name);
-        changes.push(change(old, Some(name)));
+        changes.push(change(old, Some(server(name, None, &spread.place(machine.clone(), &[]).node))));
     }
-    changes.extend(leaving.map(|old| change(Some(old), None)));
+    changes.extend(leaving.iter().skip(missing).map(|old| change(Some(old), None)));
     Ok(changes)
 }

@@ -89,6 +89,7 @@ impl Step<'_> {
         let crowded = summary(inspection.on_one_host.iter().map(NodeId::name), ", ");
         self.state.note("warning.placement", (!crowded.is_empty()).then(|| format!("{crowded} run on one host; replace all but one")));
         self.state.note(model::cluster::change::DIVERGENCE, definition::divergence(self.desired, &self.state));
+        let updated = updated.and(self.check_network_policies(api).await);
         let is_booting = self.state.masters().any(|slot| slot.boot == Boot::Waiting);
         let failure = match api {
             Some(api) if !is_booting => self.check_etcd(api).await.err(),
@@ -100,6 +101,21 @@ impl Step<'_> {
         let failure = updated.err().filter(|_| rounds >= PATIENT_ROUNDS);
         self.state.note("warning.upkeep", failure.map(|error| format!("an update is being retried: {:.300}", error.to_string())));
         is_unsure
+    }
+
+    /// Kubernetes accepts a NetworkPolicy even if nothing enforces it.
+    async fn check_network_policies(&mut self, api: Option<&Api<'_>>) -> Result<(), Error> {
+        let is_enforced = self.desired.template.network_driver.as_deref().is_some_and(|driver| driver != "flannel");
+        let Some(api) = api.filter(|_| !is_enforced) else { return Ok(()) };
+        let listed = api.get("/apis/networking.k8s.io/v1/networkpolicies?limit=1").await?.unwrap_or_default();
+        let part = |field| listed["items"][0]["metadata"][field].as_str();
+        let finding = part("namespace").zip(part("name")).map(|(namespace, name)| {
+            format!(
+                "the pod network enforces no NetworkPolicy, such as {namespace:.63}/{name:.63}; that needs network_driver calico or cilium"
+            )
+        });
+        self.state.note("warning.network_policies", finding);
+        Ok(())
     }
 
     /// An operator may have allocated the API's address again, which gives it an ID that the ledger lacks.

@@ -68,21 +68,26 @@ impl Configuration<'_> {
         (init["localAPIEndpoint"], init["bootstrapTokens"]) = (self.local_endpoint(), json!([{"ttl": "1m"}]));
         let options = &self.config.options;
         let api_server = [&self.config.api_server.flags[..], &options.api_server].concat();
+        let own = self.slot.machine.control_plane.as_ref();
+        let profiling = |flags: &[Flag]| {
+            let is_off = own.is_some_and(|own| !own.profiling) && flags.iter().all(|(name, _)| name != "profiling");
+            ("profiling", if is_off { "false" } else { "" })
+        };
+        let signer = ("cluster-signing-cert-file", "/etc/kubernetes/pki/signer.crt");
         let mut cluster = json!({
             "apiVersion": API_VERSION, "kind": "ClusterConfiguration", "clusterName": self.cluster, "kubernetesVersion": self.version,
             "controlPlaneEndpoint": format!("{}:{}", self.endpoint, self.config.api_port),
             "imageRepository": if options.registry.is_empty() { DEFAULT_REGISTRY } else { &options.registry },
             "encryptionAlgorithm": "ECDSA-P256", "networking": {"podSubnet": options.pods, "serviceSubnet": options.services},
             "apiServer": {"extraArgs": arguments(&api_server, &[("profiling", "false")])},
-            "controllerManager": {
-                "extraArgs": arguments(&options.controller_manager, &[("cluster-signing-cert-file", "/etc/kubernetes/pki/signer.crt")]),
-            },
-            "scheduler": {"extraArgs": arguments(&options.scheduler, &[])},
+            "controllerManager": {"extraArgs": arguments(&options.controller_manager, &[signer, profiling(&options.controller_manager)])},
+            "scheduler": {"extraArgs": arguments(&options.scheduler, &[profiling(&options.scheduler)])},
         });
         self.config.api_server.mount(&mut cluster["apiServer"]);
         if !is_shared {
             let public = [self.public_endpoint, self.slot.addresses.floating.as_deref()].into_iter().flatten();
-            cluster["apiServer"]["certSANs"] = ["127.0.0.1", "localhost"].into_iter().chain(public).collect();
+            let names = own.into_iter().flat_map(|own| &own.names).map(String::as_str);
+            cluster["apiServer"]["certSANs"] = ["127.0.0.1", "localhost"].into_iter().chain(public).chain(names).collect();
         }
         let kubelet = json!({
             "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", "failSwapOn": false,
@@ -97,10 +102,14 @@ impl Configuration<'_> {
 
     fn node(&self, kind: &str) -> Result<Value, Error> {
         let group = self.group.filter(|_| !self.slot.is_master());
-        let [labels, taints] = match (self.slot.machine.registration.clone(), group) {
+        let [mut labels, taints] = match (self.slot.machine.registration.clone(), group) {
             (None, Some(group)) => [node_labels::labels(group)?, node_labels::taints(group)?],
             (recorded, _) => recorded.unwrap_or_default(),
         };
+        // Without a cloud controller, nothing else tells the scheduler.
+        if let Some(zone) = self.slot.machine.listed_zone().filter(|zone| node_labels::is_valid_name(zone)) {
+            labels = format!("topology.kubernetes.io/zone={zone},{labels}").trim_end_matches(',').to_owned();
+        }
         let provider_id = format!("openstack:///{}", self.slot.server.as_deref().unwrap_or_default());
         let own = [
             ("node-labels", labels.as_str()),

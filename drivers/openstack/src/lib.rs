@@ -20,6 +20,7 @@
 //! * A worker that has booted is removed only if the conductor names it, or its group has too many.
 //! * A node that has failed ends only the operations that wait for it.
 
+mod access;
 mod admission;
 mod api;
 mod api_server;
@@ -27,6 +28,7 @@ mod audit;
 mod caches;
 mod capabilities;
 mod cleanup;
+mod control_plane;
 mod definition;
 mod describe;
 mod downloads;
@@ -37,6 +39,7 @@ mod join;
 mod kubeadm;
 mod masters;
 mod members;
+mod networks;
 mod overdue;
 mod owner;
 mod progress;
@@ -60,6 +63,7 @@ mod succession;
 mod trust;
 mod upkeep;
 mod user_data;
+mod zones;
 
 use std::{sync::Arc, time::Duration};
 

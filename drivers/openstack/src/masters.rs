@@ -8,16 +8,18 @@ use infrastructure::{
     gate::{Clearance, Objection, Retirement},
     spec::NodeId,
 };
-use model::{cluster::skew::KubeVersion, nodegroup::DEFAULT_MASTER, snapshot::Snapshot, template::TemplateSpec};
+use model::{cluster::skew::KubeVersion, snapshot::Snapshot, template::TemplateSpec};
 use openstack_client::{Collection, glance, nova};
 
 use super::{
+    definition::master_group,
     progress::summary,
     resolve::{self, failed},
     snapshot::KnownNodes,
     state::{Boot, Machine, Restore, Slot, State},
     step::Step,
     store,
+    zones::{self, Spread},
 };
 
 /// The pause after an objection that may end by itself.
@@ -39,30 +41,49 @@ impl Step<'_> {
     }
 
     /// Defines a new master with the image of `to`, or else of the masters that run.
-    pub(super) async fn define_master(&self, to: Option<&TemplateSpec>) -> Result<Machine, Error> {
-        let (desired, config) = (self.desired, self.state.require_config()?);
-        let group = super::require(desired.groups.iter().find(|group| group.name == DEFAULT_MASTER))?;
+    pub(super) async fn define_master(&self, to: Option<&TemplateSpec>, replaced: Option<&NodeId>) -> Result<Machine, Error> {
+        let (desired, config, group) = (self.desired, self.state.require_config()?, master_group(self.desired)?);
         let image = to.map_or(resolve::image_of(desired, group), |to| &to.image_id);
-        match self.state.newest_master().filter(|newest| to.is_none() && newest.image != image) {
+        let mut machine = match self.state.newest_master().filter(|newest| to.is_none() && newest.image != image) {
             Some(Machine { image, kube_tag, .. }) => {
-                Ok(Machine { kube_tag: kube_tag.clone(), ..resolve::machine(&self.session, config, desired, group, image).await? })
+                Machine { kube_tag: kube_tag.clone(), ..resolve::machine(&self.session, config, desired, group, image).await? }
             }
-            None => resolve::machine(&self.session, config, desired, group, image).await,
+            None => resolve::machine(&self.session, config, desired, group, image).await?,
+        };
+        if let Some(own) = &mut machine.control_plane {
+            own.encrypts &= self.state.without_secrets_key().all(|slot| Some(&slot.id) == replaced);
         }
+        Ok(machine)
     }
 
-    async fn successor(&self, slot: &Slot, to: Option<&TemplateSpec>) -> Result<Machine, Error> {
+    /// In a restore, `others` has all masters, with the successors that are defined so far.
+    async fn successor(&self, slot: &Slot, to: Option<&TemplateSpec>, others: &Successors) -> Result<Machine, Error> {
         if slot.hold().is_some() {
             return Ok(slot.machine.clone());
         }
-        let mut machine = match self.define_master(to).await {
+        let mut machine = match self.define_master(to, Some(&slot.id)).await {
             Err(Error::Refused(reason)) => return Err(Error::Refused(format!("cannot replace a master: {reason}"))),
             machine => machine?,
         };
         machine.node.name.clone_from(&slot.machine.node.name);
-        if self.state.is_permanent(slot) {
-            machine.node.data_volume.clone_from(&slot.machine.node.data_volume);
+        let masters = self.state.masters().map(|other| others.get(&other.id).and_then(Option::as_ref).unwrap_or(&other.machine));
+        let mut spread = Spread::new(&zones::of(self.desired, master_group(self.desired)?)?, masters);
+        spread.vacate(&slot.machine);
+        // The list cannot be changed before a restore has brought the API back.
+        if !others.is_empty() {
+            spread.avoid(&self.state, &machine.node.flavor.id);
         }
+        let volume_zones = &self.state.require_config()?.volume_zones;
+        if !self.state.is_permanent(slot) {
+            return Ok(spread.place(machine, volume_zones));
+        }
+        // The server stays with etcd's volume.
+        machine = match (&slot.volume, &slot.machine.node.zone) {
+            (None, _) => spread.place(machine, volume_zones),
+            (Some(_), Some(zone)) if machine.is_spread || slot.machine.is_spread => machine.in_zone(zone, volume_zones),
+            (Some(_), _) => machine,
+        };
+        machine.node.data_volume.clone_from(&slot.machine.node.data_volume);
         Ok(machine)
     }
 
@@ -156,7 +177,7 @@ impl Step<'_> {
                 continue;
             }
             self.state.check_restart(slot.serving())?;
-            let machine = self.successor(&slot, to).await?;
+            let machine = self.successor(&slot, to, &Successors::new()).await?;
             if !self.state.head.initialized {
                 self.state.restart(&slot.id, machine, None, self.now_ms)?;
                 continue;
@@ -193,7 +214,8 @@ impl Step<'_> {
         // Stopping halfway would leave an even number.
         if half == Half::Prepare && self.surplus_masters() > 1 && self.state.masters().any(|slot| slot.is_among(nodes)) {
             let mut all = Vec::from_iter(self.state.masters());
-            all.sort_by_key(|slot| (slot.is_among(nodes), slot.boot != Boot::Up));
+            zones::sort_for_removal(&mut all);
+            all.sort_by_key(|slot| slot.is_among(nodes));
             let surplus = Successors::from_iter(all.iter().rev().take(self.surplus_masters()).map(|slot| (slot.id.clone(), None)));
             self.review(&surplus).await?;
         }
@@ -214,8 +236,7 @@ impl Step<'_> {
         match head.restore.as_mut().filter(|restore| restore.operation == head.operation) {
             Some(restore) if restore.has_stale_workers && !restore.is_pending => {
                 restore.has_stale_workers = false;
-                self.state.remove_workers(|slot| known.lacks(slot));
-                return self.grow().await;
+                return self.replace_workers(|slot| known.lacks(slot)).await;
             }
             Some(restore) => self.is_incomplete = restore.has_stale_workers,
             None => {
@@ -232,7 +253,7 @@ impl Step<'_> {
         let (masters, contents) = (Vec::from_iter(self.state.masters().cloned()), snapshot.contents.clone().unwrap_or_default());
         let mut successors = Successors::from_iter(masters.iter().map(|slot| (slot.id.clone(), None)));
         for slot in masters.iter().rev().skip(self.surplus_masters()) {
-            let machine = self.successor(slot, None).await?;
+            let machine = self.successor(slot, None, &successors).await?;
             self.check_version(&machine, KubeVersion::parse(&contents.kube_version)).await?;
             successors.insert(slot.id.clone(), Some(machine));
         }

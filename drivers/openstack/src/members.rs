@@ -1,24 +1,15 @@
-//! Keeps running clusters in touch with members whose `api_url`, `node_ca_file` or `api_cidr` has changed.
+//! Keeps running clusters in touch with members whose `api_url` or `node_ca_file` has changed.
 //!
-//! The first two are published in an annotation of kubeadm's ConfigMap `kubelet-config`, which every node may read already. A user who can
+//! Both are published in an annotation of kubeadm's ConfigMap `kubelet-config`, which every node may read already. A user who can
 //! write it configures the kubelets too, so it grants nothing new. `boot/joined-members.sh` is the node's side.
 
-use std::collections::BTreeSet;
-
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use drivers_core::{Error, limit};
+use drivers_core::Error;
 use drivers_engines::kubernetes::client::Payload;
 use http::Method;
-use infrastructure::Role;
-use openstack_client::{Collection, Session};
 use serde_json::json;
 
-use super::{
-    Settings,
-    api::Api,
-    state::{Config, State},
-    step::Step,
-};
+use super::{Settings, api::Api};
 
 const CONFIG_MAP: &str = "/api/v1/namespaces/kube-system/configmaps/kubelet-config";
 const ANNOTATION: &str = "jeroboam.members";
@@ -36,44 +27,4 @@ pub(super) async fn publish(settings: &Settings, api: &Api<'_>) -> Result<(), Er
         return Ok(());
     }
     api.send(Method::PATCH, CONFIG_MAP, &Payload::Merge(json!({"metadata": {"annotations": {ANNOTATION: value}}}))).await
-}
-
-impl Config {
-    /// Returns the settings with today's range of the members, which is the last source of a restricted API. The ledger keeps the first one.
-    pub(super) fn admitting(&self, settings: &Settings) -> Self {
-        let mut config = self.clone();
-        let lists = config.balancer.iter_mut().map(|balancer| &mut balancer.allowed_cidrs).chain([&mut config.api_sources]);
-        lists.filter_map(|list| list.last_mut()).for_each(|range| range.clone_from(&settings.cloud.api_cidr));
-        config
-    }
-}
-
-/// Replaces the members' first range in the listener of a restricted API. Ranges that a user has added there stay.
-async fn admit(session: &Session, state: &State, config: &Config, range: &str) -> Result<(), openstack_client::Error> {
-    let balancer = state.ledger.live(&Role::Balancer).and_then(|entry| entry.id.as_deref());
-    let Some((balancer, (first, users))) = balancer.zip(config.api_sources.split_last()) else { return Ok(()) };
-    for listener in Collection::LISTENERS.list(session, &[("load_balancer_id", balancer)]).await? {
-        let mut allowed =
-            BTreeSet::from_iter(listener["allowed_cidrs"].as_array().into_iter().flatten().filter_map(|range| range.as_str()));
-        let is_ours = listener["loadbalancers"][0]["id"] == balancer && listener["protocol_port"] == config.api_port;
-        // An empty list admits everyone.
-        if is_ours && !allowed.is_empty() && !allowed.contains(range) {
-            allowed.retain(|allowed| allowed != first || users.contains(first));
-            allowed.insert(range);
-            let body = json!({"listener": {"allowed_cidrs": allowed}});
-            Collection::LISTENERS.put(session, listener["id"].as_str().unwrap_or_default(), "", &body).await?;
-        }
-    }
-    Ok(())
-}
-
-impl Step<'_> {
-    /// Admits the members to the cluster's load balancer.
-    pub(super) async fn admit_members(&self) -> Result<(), Error> {
-        let call = async {
-            let admitted = admit(&self.session, &self.state, self.state.require_config()?, &self.settings.cloud.api_cidr).await;
-            admitted.map_err(|error| Error::from_openstack("failed to admit api_cidr to the load balancer", &error))
-        };
-        limit::with_timeout(limit::LOOK, "update the listener", call).await
-    }
 }

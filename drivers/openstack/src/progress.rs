@@ -44,6 +44,7 @@ impl State {
                 slot.running_ms.get_or_insert(now_ms);
             }
         }
+        self.update_avoided_zones(now_ms);
         if pending.is_empty() {
             self.fail_blocked_nodes(&report.problems);
         }

@@ -1,33 +1,32 @@
 //! Turns a cluster's fields and labels into the definitions that the ledger stores, with IDs instead of names.
 
 use drivers_cloud::{
-    capabilities,
     kubeadm::{self, Options},
     node_labels,
-    resources::{self, BARE_METAL, LoadBalancer, Placement},
+    resources::{self, BARE_METAL, Placement},
     services,
 };
 use drivers_core::{DesiredCluster, Error};
-use infrastructure::spec::{Balancer, Flavor, Network, Node, Tier, Volume};
+use infrastructure::spec::{Flavor, Node, Tier, Volume};
 use labels::Labels;
 use model::{
     ledger::digest,
     nodegroup::{DEFAULT_MASTER, NodeGroup},
 };
-use openstack_client::{Collection, Session, cinder, glance, neutron, nova};
+use openstack_client::{Session, cinder, glance, nova};
 
 use super::{
-    NAME, Settings,
+    NAME, Settings, access,
     api_server::ApiServer,
-    definition,
+    control_plane::ControlPlane,
+    definition, networks,
     state::{Config, Machine},
+    zones,
 };
 
 /// The defaults of Magnum's templates.
 const DEFAULT_API_PORT: u16 = 6443;
 const DEFAULT_FLAVOR: &str = "m1.small";
-const DEFAULT_NAMESERVER: &str = "8.8.8.8";
-const DEFAULT_EXTERNAL_NETWORK: &str = "public";
 
 /// Classifies the error of a read. A timeout leaves nothing in doubt.
 pub(super) fn failed(subject: &str) -> impl Fn(openstack_client::Error) -> Error + '_ {
@@ -37,7 +36,7 @@ pub(super) fn failed(subject: &str) -> impl Fn(openstack_client::Error) -> Error
     }
 }
 
-fn only<T: Clone>(kind: &str, ident: &str, ids: impl IntoIterator<Item = T>) -> Result<T, Error> {
+pub(super) fn only<T: Clone>(kind: &str, ident: &str, ids: impl IntoIterator<Item = T>) -> Result<T, Error> {
     match Vec::from_iter(ids).as_slice() {
         [id] => Ok(id.clone()),
         [] => Err(Error::Refused(format!("the {kind} {ident:?} does not exist"))),
@@ -59,33 +58,22 @@ pub(super) async fn config(
 ) -> Result<Config, Error> {
     let (spec, template, cloud) = (&desired.spec, &desired.template, &settings.cloud);
     cloud.check_node_authorities(NAME).map_err(Error::Refused)?;
-    let external = template.external_network_id.as_deref().unwrap_or(DEFAULT_EXTERNAL_NETWORK);
-    let (networks, zones, network, public_key) =
-        tokio::join!(neutron::external_networks(session, external), cinder::zones(session), network(session, desired), async {
-            if known_key.is_some() { Ok(known_key) } else { public_key(session, desired).await }
-        });
-    let external_network =
-        only("external network", external, networks.map_err(failed("the external network"))?.into_iter().map(|found| found.id))?;
+    let api_sources = access::api_sources(settings, desired)?;
+    let balancer = networks::balancer(session, desired, api_sources.clone()).await?;
+    let (external, of_nodes) = (networks::external(session, desired, balancer.as_ref()), networks::of_nodes(session, desired));
+    let (external, zones, network, public_key) = tokio::join!(external, cinder::zones(session), of_nodes, async {
+        if known_key.is_some() { Ok(known_key) } else { public_key(session, desired).await }
+    });
+    let (external_network, (network, lacks_dhcp)) = (external?, network?);
     let (volume_zones, options) = (services::optional(zones).map_err(failed("Cinder's zones"))?.unwrap_or_default(), Options::of(desired)?);
     let catalog = cloud.addons.with_external_grpc(settings.autoscaler_address.clone());
     let addons = catalog.plan(desired, cloud, &options.pods, &volume_zones)?;
-    let (api_port, chosen, mut api_sources) =
-        (api_port(desired)?, LoadBalancer::of(&spec.labels)?, resources::allowed_cidrs(&spec.labels)?);
-    if !api_sources.is_empty() {
-        api_sources.push(cloud.api_cidr.clone());
-    }
-    let balancer = spec.master_lb_enabled.then(|| Balancer {
-        port: api_port,
-        floating_ip: chosen.floating_ip.unwrap_or(spec.floating_ip_enabled),
-        provider: chosen.provider.map(str::to_owned),
-        algorithm: chosen.algorithm.unwrap_or("ROUND_ROBIN").to_owned(),
-        monitor: chosen.monitor,
-        allowed_cidrs: api_sources.clone(),
-    });
     Ok(Config {
         external_network,
-        network: network?,
-        api_port,
+        network,
+        lacks_dhcp,
+        range_change: None,
+        api_port: api_port(desired)?,
         api_sources,
         balancer,
         public_key: public_key?,
@@ -130,31 +118,6 @@ pub(super) fn is_private(desired: &DesiredCluster, config: &Config) -> bool {
     !config.balancer.as_ref().map_or(desired.spec.floating_ip_enabled, |balancer| balancer.floating_ip)
 }
 
-async fn network(session: &Session, desired: &DesiredCluster) -> Result<Network, Error> {
-    if let Some(cidr) = capabilities::own_subnet(desired.subject()) {
-        let nameservers = desired.template.dns_nameserver.as_deref().unwrap_or(DEFAULT_NAMESERVER).split(',').map(str::trim);
-        return Ok(Network::Own {
-            cidr: cidr.to_string(),
-            nameservers: nameservers.filter(|server| !server.is_empty()).map(str::to_owned).collect(),
-        });
-    }
-    let (ident, wanted) = (desired.spec.fixed_network.as_deref().unwrap_or_default(), desired.spec.fixed_subnet.as_deref());
-    let network =
-        only("network", ident, neutron::networks(session, ident).await.map_err(failed("the network"))?.into_iter().map(|found| found.id))?;
-    let mut subnets = Collection::SUBNETS.list(session, &[("network_id", &network)]).await.map_err(failed("the network's subnets"))?;
-    subnets.retain(|subnet| {
-        subnet["network_id"] == network
-            && subnet["ip_version"] != 6
-            && wanted.is_none_or(|wanted| subnet["id"] == wanted || subnet["name"] == wanted)
-    });
-    match subnets.as_slice() {
-        [subnet] => Ok(Network::Existing { network, subnet: subnet["id"].as_str().unwrap_or_default().to_owned() }),
-        _ => {
-            Err(Error::Refused(format!("{} IPv4 subnets of the network {ident:?} match; set fixed_subnet to the ID of one", subnets.len())))
-        }
-    }
-}
-
 /// Key pairs belong to a user. Without the creator's token, only an impersonating trust, which an earlier release may have created, or
 /// the driver's own user can read one.
 async fn public_key(session: &Session, desired: &DesiredCluster) -> Result<Option<String>, Error> {
@@ -187,13 +150,18 @@ pub(super) fn labels_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -
     if group.is_default { &desired.spec.labels } else { &group.labels }
 }
 
+/// Those without the labels that are newer than the cluster.
+pub(super) fn active_labels(desired: &DesiredCluster, group: &NodeGroup) -> Labels {
+    labels::active(&desired.spec, labels_of(desired, group))
+}
+
 pub(super) fn flavor_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -> &'a str {
     let (spec, own) = (&desired.spec, group.flavor_id.as_deref().filter(|_| !group.is_default));
     if group.name == DEFAULT_MASTER { spec.master_flavor_id.as_deref() } else { own.or(spec.flavor_id.as_deref()) }
         .unwrap_or(DEFAULT_FLAVOR)
 }
 
-/// Defines a group's new nodes.
+/// Defines a group's new nodes. Those of a group with a list of zones have yet to be placed.
 pub(super) async fn machine(
     session: &Session,
     config: &Config,
@@ -208,41 +176,53 @@ pub(super) async fn machine(
     let image = only("image", image, images.map_err(failed("the image"))?)?;
     check_fit(&flavor, &image, &machine.node)?;
     (machine.node.flavor, machine.node.image) = (Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram }, image.id);
+    machine.node.config_drive |= config.lacks_dhcp;
+    networks::resolve_ports(session, &mut machine.node).await?;
     Ok(machine)
 }
 
-/// Like [`machine`], without the cloud: the flavor has no size, and it and the image may be names.
+/// Like [`machine`], without the cloud: the flavor has no size, and it, the image and the networks may be names.
 pub(super) fn draft(volume_zones: &[String], desired: &DesiredCluster, group: &NodeGroup, image: &str) -> Result<Machine, Error> {
     let (spec, own, is_master) = (&desired.spec, Some(group).filter(|group| !group.is_default), group.name == DEFAULT_MASTER);
-    let (labels, bare_metal) = (labels_of(desired, group), desired.template.server_type == BARE_METAL);
+    let labels = &active_labels(desired, group);
+    let server_type = labels::WORKER_SERVER_TYPE.text(labels)?.filter(|_| !is_master).unwrap_or(&desired.template.server_type);
+    let (bare_metal, own_volume) = (server_type == BARE_METAL, own.and_then(|group| group.docker_volume_size));
+    if bare_metal && own_volume.is_some_and(|size| size > 0) {
+        return Err(Error::Refused("bare metal nodes cannot have volumes; omit docker_volume_size".to_owned()));
+    }
     let placement = Placement::of(labels, is_master && group.node_count > 1)?;
-    let zone = placement.zone.map(str::to_owned);
+    let is_spread = !zones::of(desired, group)?.is_empty();
+    let zone = placement.zone.filter(|_| !is_spread).map(str::to_owned);
     let volume = |(size, kind): (u32, Option<&str>)| Volume {
         size_gb: size.into(),
         volume_type: kind.map(str::to_owned),
         zone: zone.clone().filter(|zone| volume_zones.contains(zone)),
     };
-    let docker_volume =
-        (resources::docker_volume(desired, own.and_then(|group| group.docker_volume_size))?, labels::DOCKER_VOLUME_TYPE.given(labels));
-    let data_volume = resources::etcd_volume(&spec.labels, bare_metal)?.filter(|_| is_master).unwrap_or(docker_volume);
-    let node = Node {
-        name: String::new(),
+    let docker_volume = (resources::docker_volume(desired, own_volume)?, labels::DOCKER_VOLUME_TYPE.given(labels));
+    let data_volume = resources::etcd_volume(&spec.labels, bare_metal && is_master)?.filter(|_| is_master).unwrap_or(docker_volume);
+    let mut node = Node {
         tier: if is_master { Tier::Masters } else { Tier::Workers },
         image: image.to_owned(),
         flavor: Flavor { id: flavor_of(desired, group).to_owned(), cores: 0, ram_mb: 0 },
         boot_volume: placement.boot_volume_size.map(|size| volume((size, placement.boot_volume_type))),
-        data_volume: Some(data_volume).filter(|(size, _)| *size > 0).map(volume),
+        data_volume: Some(data_volume).filter(|(size, _)| *size > 0 && !bare_metal).map(volume),
         zone,
         floating_ip: spec.floating_ip_enabled,
         bare_metal,
-        is_permanent: false,
+        config_drive: labels::CONFIG_DRIVE.boolean(labels)? == Some(true),
+        ..Node::default()
     };
+    if !is_master {
+        networks::draft_ports(desired, labels, &mut node)?;
+    }
     Ok(Machine {
         group: group.name.clone(),
         node,
         image: image.to_owned(),
         policy: placement.policy.map(str::to_owned),
         kube_tag: if is_master { kubeadm::version(&spec.labels)? } else { String::new() },
+        is_spread,
+        control_plane: if is_master { ControlPlane::of(desired)? } else { None },
         definition: Some(definition::of(desired, group)),
         registration: if is_master { None } else { Some([node_labels::labels(group)?, node_labels::taints(group)?]) },
     })

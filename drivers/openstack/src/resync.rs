@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::{
     Adoption, FoundServer, Role, Stage,
-    spec::{Flavor, NodeId, Volume},
+    spec::{ExtraPort, Flavor, NodeId, Volume},
 };
 use model::{
     cluster::resync::Findings,
@@ -92,7 +92,7 @@ impl Resync<'_> {
         Ok(self.flavors.get(name).cloned())
     }
 
-    /// Describes a server. A volume that the definition lacked would be deleted.
+    /// Describes a server. A volume or port that the definition lacked would be deleted.
     async fn machine(&mut self, id: &NodeId, server: &FoundServer) -> Result<Machine, Error> {
         let (group, flavor) = (self.group(id)?, self.flavor(server.flavor.as_deref().unwrap_or_default()).await?);
         let (state, image) = (&self.step.state, server.image.as_deref().unwrap_or(resolve::image_of(&self.desired, &group)));
@@ -104,6 +104,12 @@ impl Resync<'_> {
         (machine.node.name, machine.node.flavor) = (format!("jeroboam-{}-{id}", self.desired.id), flavor.unwrap_or(machine.node.flavor));
         for (volume, exists) in [&mut machine.node.boot_volume, &mut machine.node.data_volume].into_iter().zip(server.volumes) {
             *volume = exists.then(|| volume.take().unwrap_or(Volume { size_gb: 0, volume_type: None, zone: None }));
+        }
+        // These ports exist, so their networks are never read.
+        machine.node.extra_ports.resize(server.extra_ports, ExtraPort::default());
+        machine.node.config_drive |= state.require_config()?.lacks_dhcp;
+        if let Some(zone) = server.zone.as_ref().filter(|_| machine.is_spread) {
+            machine = machine.in_zone(zone, &state.require_config()?.volume_zones);
         }
         let has_server_group = state.ledger.live(&Role::ServerGroup(id.group.clone())).is_some();
         machine.policy = machine.policy.or_else(|| has_server_group.then(|| "soft-anti-affinity".to_owned()));

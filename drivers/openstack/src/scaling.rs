@@ -69,6 +69,8 @@ pub struct Template {
     pub memory_mb: u64,
     /// The most pods.
     pub pods: u64,
+    /// Its extended resources, such as GPUs.
+    pub resources: BTreeMap<String, u32>,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
 }
@@ -127,7 +129,7 @@ fn instances(state: &State, group: &NodeGroup, leaving: &[String]) -> Vec<Instan
     instances
 }
 
-fn template(state: &State, group: &NodeGroup, Shape { flavor, zone, .. }: &Shape) -> Template {
+fn template(state: &State, group: &NodeGroup, Shape { flavor, zone, resources, .. }: &Shape) -> Template {
     let flags = state.config.iter().flat_map(|config| &config.options.kubelet);
     let pods = flags.filter(|(name, _)| name == "max-pods").filter_map(|(_, value)| value.parse().ok()).next_back().unwrap_or(MAX_PODS);
     let own = node_labels::labels(group).unwrap_or_default();
@@ -140,6 +142,7 @@ fn template(state: &State, group: &NodeGroup, Shape { flavor, zone, .. }: &Shape
         // The kernel keeps a few percent. With too high a figure, nodes would be added for pods that then do not fit.
         memory_mb: (flavor.ram_mb - flavor.ram_mb / 20).saturating_sub(EVICTION_THRESHOLD_MB),
         pods,
+        resources: resources.clone(),
         labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
     }
 }

@@ -11,6 +11,7 @@ use secrets::Secret;
 
 use super::{
     api_server::AUDIT_POLICY,
+    control_plane,
     join::LIFETIME,
     kubeadm::Configuration,
     state::{self, Slot, State},
@@ -69,7 +70,10 @@ pub(super) async fn render(
     let authority = desired.authorities.valid_at(store.wall_ms()).await?;
     let mut files = vec![hold("ca.crt", authority.certificate_pem()), hold("join.yaml", &kubeadm.join()?)];
     if slot.is_master() {
-        files.extend(keys(desired).await?.iter().map(|(name, key)| hold(name, key)));
+        let keys = keys(desired).await?;
+        files.extend(keys.iter().map(|(name, key)| hold(name, key)));
+        let encryption = control_plane::encryption_file(&slot.machine, &config.options, super::require(keys.get(ETCD_KEY))?);
+        files.extend(encryption.map(|file| hold("encryption.yaml", &file)));
         files.push(hold("addons", &config.addons.manifest_for(version)));
         files.extend(config.api_server.audit_policy().map(|policy| hold(AUDIT_POLICY, &policy)));
         files.extend([hold("init.yaml", &kubeadm.init(false)?), hold("shared.yaml", &kubeadm.init(true)?)]);

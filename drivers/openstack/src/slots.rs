@@ -68,6 +68,7 @@ impl State {
         (self.head.operation, self.head.operation_ms, self.head.settled_ms) = (operation.to_owned(), now_ms, None);
         self.head.abort = None;
         self.head.expect_change();
+        self.update_avoided_zones(now_ms);
         // Workers may have joined a first master that is about to be replaced by an empty one.
         let starts_over = !self.head.initialized && self.masters().any(Slot::has_failed);
         self.slots.retain(|_, slot| slot.is_master() || !(slot.has_failed() || starts_over));
@@ -100,14 +101,13 @@ impl State {
         self.head.settled_ms = self.head.settled_ms.filter(|_| self.slots.len() == before);
     }
 
-    /// Removes the workers beyond their group's size: those that have not booted, then the newest. The conductor drains and removes the
-    /// surplus that it knows before.
+    /// Removes the workers beyond their group's size. The conductor drains and removes the surplus that it knows before.
     pub(super) fn shrink(&mut self, groups: &[NodeGroup]) {
         let mut kept = std::collections::BTreeSet::new();
         for group in groups {
             let prefix = prefix(group);
             let mut slots: Vec<_> = self.of_group(&prefix).collect();
-            slots.sort_by_key(|slot| slot.boot != Boot::Up);
+            super::zones::sort_for_removal(&mut slots);
             kept.extend(slots.into_iter().take(size(group)).map(|slot| slot.id.clone()));
         }
         self.remove_workers(|slot| !kept.contains(&slot.id));

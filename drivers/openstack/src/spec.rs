@@ -1,26 +1,32 @@
 //! Derives the cloud resources that a cluster should have from its records.
 
+use drivers_core::DesiredCluster;
 use infrastructure::{
     Kind, Role, Spec,
     gate::Overlap,
     spec::{Node, Rule, Source, Tier},
 };
 
-use super::state::{Boot, Config, Slot, State};
+use super::{
+    access::{self, ANYWHERE},
+    networks,
+    state::{Boot, Config, Slot, State},
+};
 
-const ANYWHERE: &str = "0.0.0.0/0";
 const NODE_PORTS: (u16, u16) = (30_000, 32_767);
 /// The masters' ports that workers use: the kubelet, VXLAN, Cilium's health checks and Hubble, and Calico's Typha and VXLAN.
 const FROM_WORKERS: [(&str, u16); 6] = [("tcp", 10_250), ("udp", 8472), ("tcp", 4240), ("tcp", 4244), ("tcp", 5473), ("udp", 4789)];
 
-pub(super) fn of(state: &State, config: &Config) -> Spec {
+pub(super) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Spec {
+    let chosen = labels::API_SERVER_FIXED_IP.given(&labels::active(&desired.spec, &desired.spec.labels)).map(str::to_owned);
     let node = |slot: &Slot| (slot.id.clone(), Node { is_permanent: state.is_permanent(slot), ..slot.machine.node.clone() });
     Spec {
         external_network: config.external_network.clone(),
         network: config.network.clone(),
-        rules: rules(config),
+        port_security: networks::has_port_security(desired),
+        rules: rules(config, &access::ssh_sources(desired)),
         balancer: config.balancer.clone(),
-        balancer_address: state.head.balancer.fixed.clone().filter(|_| state.head.initialized),
+        balancer_address: state.head.balancer.fixed.clone().filter(|_| state.head.initialized).or(chosen),
         paused: state.slots.values().flat_map(paused).collect(),
         server_groups: state.slots.values().filter_map(|slot| Some((slot.id.group.clone(), slot.machine.policy.clone()?))).collect(),
         nodes: state.slots.values().map(node).collect(),
@@ -39,11 +45,12 @@ pub(super) fn paused_while_idle(state: &State) -> impl Iterator<Item = Role> {
 }
 
 /// Workers never reach etcd.
-fn rules(config: &Config) -> Vec<Rule> {
+fn rules(config: &Config, ssh_sources: &[String]) -> Vec<Rule> {
     let rule = |tier, protocol, ports, source| Rule { tier, protocol, ports, source };
     let (anywhere, mut rules) = (|| Source::Cidr(ANYWHERE.to_owned()), Vec::new());
     for tier in [Tier::Masters, Tier::Workers] {
-        rules.extend([rule(tier, "icmp", None, anywhere()), rule(tier, "tcp", Some((22, 22)), anywhere())]);
+        rules.push(rule(tier, "icmp", None, anywhere()));
+        rules.extend(ssh_sources.iter().map(|range| rule(tier, "tcp", Some((22, 22)), Source::Cidr(range.clone()))));
         for protocol in ["tcp", "udp"] {
             rules.extend([rule(tier, protocol, Some(NODE_PORTS), anywhere()), rule(tier, protocol, None, Source::Tier(Tier::Masters))]);
         }

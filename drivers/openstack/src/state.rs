@@ -13,7 +13,10 @@ use infrastructure::{
 use model::ledger::{LedgerRow, TOKEN_PREFIX, TUNNEL};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::{api_server::ApiServer, audit::Audit, succession::Former, upkeep::Upkeep};
+use super::{
+    access::RangeChange, api_server::ApiServer, audit::Audit, control_plane::ControlPlane, succession::Former, upkeep::Upkeep,
+    zones::Avoided,
+};
 
 pub(super) const HEAD: &str = "head";
 pub(super) const CONFIG: &str = "config";
@@ -79,6 +82,8 @@ pub(super) struct Head {
     /// The last resources that were left to the user instead of being deleted, each as a sentence after its operation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<(String, String)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub avoided: Vec<Avoided>,
 }
 
 /// A restore of the cluster's state.
@@ -103,6 +108,8 @@ pub(super) struct Restore {
 pub(super) struct Shape {
     pub flavor: Flavor,
     pub zone: Option<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub resources: BTreeMap<String, u32>,
     /// See [`Machine::definition`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub definition: Option<String>,
@@ -154,14 +161,18 @@ pub(super) enum Credential {
     Rotation(Follower),
 }
 
-/// The settings of the cluster as a whole. Those from `options` on follow its labels; the others are fixed when it is created.
+/// The settings of the cluster as a whole. The API's ranges, and the fields from `options` on, follow its labels; the others are fixed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Config {
     pub external_network: String,
     pub network: Network,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_dhcp: bool,
     pub api_port: u16,
     /// The ranges beside the nodes' subnet that may reach the API; empty if all may.
     pub api_sources: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range_change: Option<RangeChange>,
     pub balancer: Option<Balancer>,
     pub public_key: Option<String>,
     pub volume_zones: Vec<String>,
@@ -211,6 +222,11 @@ pub(super) struct Machine {
     pub definition: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registration: Option<[String; 2]>,
+    /// Whether its zone comes from a list.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_spread: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub control_plane: Option<ControlPlane>,
 }
 
 /// One intended node. A worker's slot is replaced by another; a master keeps its slot and gets a new server.

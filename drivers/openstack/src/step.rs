@@ -76,7 +76,7 @@ impl<'a> Step<'a> {
     }
 
     pub(super) fn spec_of(&self, state: &State) -> Result<Spec, Error> {
-        Ok(spec::of(state, &state.require_config()?.admitting(self.settings)))
+        Ok(spec::of(state, state.require_config()?, self.desired))
     }
 
     /// Fails unless the records are current, and clears up after the operation before this one.
@@ -110,6 +110,7 @@ impl<'a> Step<'a> {
         let has_passed = self.state.staying(&[]).any(|master| master.machine.definition == *trial);
         let config = super::require(self.state.config.as_mut())?;
         config.proven.take_if(|_| has_passed);
+        config.follow_ranges(self.settings, self.desired, Some(&self.state.head.operation))?;
         resolve::refresh(self.settings, self.desired, config).await?;
         config.trial = config.proven.is_some().then(|| definition::of_masters(self.desired)).transpose()?;
         Ok(())
@@ -154,7 +155,10 @@ impl<'a> Step<'a> {
                 self.state.head.abort = Some(reason);
                 self.save().await.map(|()| Progress::Working { poll_after: SOON })
             }
-            Verdict::Done if !self.is_incomplete => Ok(Progress::Done(self.state)),
+            Verdict::Done if !self.is_incomplete => match Box::pin(self.awaits_listener()).await? {
+                true => Ok(Progress::Working { poll_after: self.settings.cloud.poll }),
+                false => Ok(Progress::Done(self.state)),
+            },
             Verdict::Done | Verdict::Working(_) => Ok(Progress::Working { poll_after }),
         }
     }

@@ -84,15 +84,18 @@ impl Step<'_> {
         if self.state.config.is_none() {
             return Ok(Vec::new());
         }
+        super::require(self.state.config.as_mut())?.follow_ranges(self.settings, self.desired, None)?;
         self.audit(true).await?;
         if self.refuse_if_held().is_err() || !self.state.head.initialized {
             self.state.head.upkeep = None;
             self.save().await?;
             // Restored members may have moved, and a resync reads the cluster's Nodes.
+            let admitted = if self.state.head.initialized { self.update_listener().await } else { Ok(()) };
             let update = Box::pin(async { update_objects(self.settings, &self.api().await?, &self.state, self.epoch).await });
-            let failure = if self.state.head.initialized { self.admit_members().await.and(update.await).err() } else { None };
+            let failure = if self.state.head.initialized { admitted.and(update.await).err() } else { None };
             return Ok(Vec::from_iter(failure.map(|error| error.to_string())));
         }
+        self.save().await?;
         let has_dropped = self.drop_unbuilt_masters().await;
         let (spec, rounds) = (self.spec_of(&self.state)?, self.state.head.upkeep.map_or(0, |upkeep| upkeep.rounds));
         let inspection = Reconciler::new(&self.session, &self.cluster).repair(&spec, &self.state.ledger, self.now_ms).await;
@@ -103,12 +106,13 @@ impl Step<'_> {
         if has_work || self.state.ledger.entries().any(|entry| entry.state == EntryState::Abandoned) {
             self.finish_work().await?;
         }
-        let (admitted, api) = tokio::join!(self.admit_members(), self.ready_api());
+        let (admitted, api) = (self.update_listener().await, self.ready_api().await);
         let mut updated = admitted.and(Box::pin(self.finish_stopped_restore(api.as_ref())).await);
         if let Some(api) = &api {
             updated = updated.and(Box::pin(update_objects(self.settings, api, &self.state, self.epoch)).await);
         }
-        let is_unsure = self.check_health(&inspection, updated, api.as_ref(), rounds).await;
+        let is_unsure =
+            self.check_health(&inspection, updated, api.as_ref(), rounds).await || self.state.require_config()?.range_change.is_some();
         let backoff_ms = match has_work {
             true => Some(BACKOFF_MS * u64::from(rounds.saturating_sub(QUICK_ROUNDS))),
             false => is_unsure.then(|| BACKOFF_MS.saturating_mul(2_u64.saturating_pow(rounds))),

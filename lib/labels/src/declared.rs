@@ -16,7 +16,7 @@ macro_rules! declare {
         $(#[doc = $summary]
         pub const $constant: Label = Label { $($field: $value,)* ..Label {
             name: $name, summary: $summary.trim_ascii(), kind: $kind, drivers: $drivers, change: $change,
-            default: None, condition: None, is_per_group: false, is_always_checked: false, if_ignored: Warn,
+            default: None, condition: None, is_per_group: false, is_always_checked: false, if_ignored: Warn, since: 0,
         }};)*
         /// All declared labels.
         pub static ALL: &[Label] = &[$($constant),*];
@@ -26,6 +26,16 @@ macro_rules! declare {
 declare! {
     /// Nova's zone for the servers. With every driver, a member with that `member.zone` is preferred as the owner.
     AVAILABILITY_ZONE = "availability_zone", Name, Cloud, Group, is_per_group: true;
+    /// Spreads each group's nodes evenly over these zones of Nova, in place of `availability_zone`.
+    AVAILABILITY_ZONES = "availability_zones", Names(16), OpenStack, Zones, is_per_group: true, since: 18;
+    /// Spreads the masters over these zones, whatever the other two labels say.
+    CONTROL_PLANE_AVAILABILITY_ZONES = "control_plane_availability_zones", Names(16), OpenStack, Zones, since: 18;
+    /// Whether the workers are virtual machines or bare metal; by default as the template's `server_type` says.
+    WORKER_SERVER_TYPE = "worker_server_type", Choice(&["vm", "bm"]), OpenStack, Workers, is_per_group: true, since: 18;
+    /// The extended resources of each worker, such as GPUs, so that the autoscaler can grow an empty group for pods that need them.
+    NODE_RESOURCES = "node_resources", Resources, OpenStack, Live, is_per_group: true, since: 18;
+    /// Gives each server a config drive, for networks without a metadata service. Bare metal and subnets without DHCP always get one.
+    CONFIG_DRIVE = "config_drive", Boolean, OpenStack, Group, is_per_group: true, since: 18;
     /// Boots each server from a Cinder volume of this size in GB, which is deleted with it. Flavors without a disk need it.
     BOOT_VOLUME_SIZE = "boot_volume_size", Count, Cloud, Group, default: Some("0"), is_per_group: true, is_always_checked: true;
     /// The Cinder volume type of the boot volumes.
@@ -41,6 +51,18 @@ declare! {
 
     /// The range of the cluster's own subnet.
     FIXED_SUBNET_CIDR = "fixed_subnet_cidr", Network(8, 29), Cloud, Fixed, default: Some("10.0.0.0/24"), condition: Some(OWN_NETWORK);
+    /// If false, the nodes get no security groups, for a `fixed_network` without port security. Nothing then filters their traffic.
+    PORT_SECURITY = "port_security", Boolean, OpenStack, Fixed, default: Some("true"), since: 18;
+    /// Gives each worker a further port on each of these networks, by name or ID.
+    EXTRA_NETWORK_NAMES = "extra_network_names", Names(4), OpenStack, Workers, is_per_group: true, since: 18;
+    /// An older name for `extra_network_names`, which takes precedence.
+    EXTRA_NETWORK_NAME = "extra_network_name", Names(4), OpenStack, Workers, is_per_group: true, since: 18;
+    /// Neutron's `vnic_type` for those ports, such as `direct` for SR-IOV.
+    EXTRA_NETWORK_PORT_TYPE = "extra_network_port_type", Choice(PORT_TYPES), OpenStack, Workers, is_per_group: true, since: 18;
+    /// Further security groups for the workers' ports, by name or ID.
+    EXTRA_SECURITY_GROUPS = "extra_security_groups", Names(8), OpenStack, Workers, is_per_group: true, since: 18;
+    /// The networks that may reach the nodes' SSH port. By default all may if the cluster has a key pair, and otherwise none.
+    SSH_ALLOWED_CIDRS = "ssh_allowed_cidrs", NetworksOrNone, OpenStack, Live, if_ignored: Refuse, since: 18;
     /// The pod range, with any network driver.
     FLANNEL_NETWORK_CIDR = "flannel_network_cidr", Network(8, 24), CloudKubernetes, FixedRange,
         default: Some("10.100.0.0/16"), condition: Some(NO_POOL);
@@ -51,11 +73,19 @@ declare! {
     /// The service range, which must lie outside the pod range.
     SERVICE_CLUSTER_IP_RANGE = "service_cluster_ip_range", Network(12, 24), CloudKubernetes, FixedRange, default: Some("10.254.0.0/16");
     /// The networks that may reach the API, which must use TLS.
-    MASTER_LB_ALLOWED_CIDRS = "master_lb_allowed_cidrs", Networks, Cloud, Fixed, if_ignored: Refuse;
+    MASTER_LB_ALLOWED_CIDRS = "master_lb_allowed_cidrs", Networks, Cloud, Live, if_ignored: Refuse;
     /// Horizon's name for `master_lb_allowed_cidrs`. The networks of both apply.
-    API_MASTER_LB_ALLOWED_CIDRS = "api_master_lb_allowed_cidrs", Networks, Cloud, Fixed, if_ignored: Refuse;
+    API_MASTER_LB_ALLOWED_CIDRS = "api_master_lb_allowed_cidrs", Networks, Cloud, Live, if_ignored: Refuse;
     /// Gives the API's load balancer a floating IP. If unset, it follows `floating_ip_enabled`. Horizon sets it to false.
     MASTER_LB_FLOATING_IP_ENABLED = "master_lb_floating_ip_enabled", Boolean, Cloud, Fixed, is_always_checked: true;
+    /// A free floating IP of the project for the API's load balancer. It is kept when the cluster is deleted.
+    API_SERVER_FLOATING_IP = "api_server_floating_ip", Address, OpenStack, Fixed, since: 18;
+    /// The address of the API's load balancer in `fixed_subnet`.
+    API_SERVER_FIXED_IP = "api_server_fixed_ip", Address, OpenStack, Fixed, since: 18;
+    /// Further names in the API's certificate.
+    API_SERVER_CERT_SANS = "api_server_cert_sans", Hosts, OpenStack, Masters, since: 18;
+    /// Octavia's flavor for the API's load balancer, by name or ID.
+    MASTER_LB_FLAVOR = "master_lb_flavor", Name, OpenStack, Fixed, since: 18;
     /// Octavia's provider; by default the cloud's.
     OCTAVIA_PROVIDER = "octavia_provider", Name, Cloud, Fixed, condition: Some(BALANCERS);
     /// The load balancers' algorithm; by default `ROUND_ROBIN`. The provider `ovn` has only `SOURCE_IP_PORT`.
@@ -77,6 +107,10 @@ declare! {
     KUBESCHEDULER_OPTIONS = "kubescheduler_options", Options, CloudKubernetes, Masters;
     /// Admission plugins to enable besides the defaults and `NodeRestriction`.
     ADMISSION_CONTROL_LIST = "admission_control_list", Plugins, CloudKubernetes, Masters, if_ignored: Refuse;
+    /// Encrypts Secrets before they are written to etcd. New clusters do so by default.
+    SECRETS_ENCRYPTION = "secrets_encryption", Boolean, OpenStack, Masters, if_ignored: Refuse, since: 18;
+    /// Lets the controller manager and the scheduler serve profiles. In new clusters they do not by default.
+    CONTROL_PLANE_PROFILING = "control_plane_profiling", Boolean, OpenStack, Masters, since: 18;
 
     /// The `https` URL of an OIDC provider whose ID tokens the API accepts.
     OIDC_ISSUER_URL = "oidc_issuer_url", Line, OpenStack, Masters;
@@ -173,6 +207,10 @@ declare! {
     CSI_SNAPSHOTTER_TAG = "csi_snapshotter_tag", Tag, CloudKubernetes, Live;
 }
 
+/// The labels that restrict access to the API.
+pub const API_RANGES: [Label; 2] = [MASTER_LB_ALLOWED_CIDRS, API_MASTER_LB_ALLOWED_CIDRS];
+
+const PORT_TYPES: &[&str] = &["normal", "direct", "direct-physical", "macvtap", "virtio-forwarder", "vdpa"];
 const AFFINITIES: &[&str] = &["soft-anti-affinity", "anti-affinity", "soft-affinity", "affinity", "none"];
 const ALGORITHMS: &[&str] = &["ROUND_ROBIN", "LEAST_CONNECTIONS", "SOURCE_IP", "SOURCE_IP_PORT"];
 
@@ -188,6 +226,11 @@ const CILIUM: Condition = ("with `network_driver=cilium`", |subject| sets_pods(s
 
 fn sets_pods(Subject { cluster, template }: Subject<'_>, label: Label) -> bool {
     pod_range(&cluster.labels, template.network_driver.as_deref()).name == label.name
+}
+
+/// Returns the label that names a group's extra networks.
+pub fn extra_networks(labels: &Labels) -> Label {
+    if EXTRA_NETWORK_NAMES.given(labels).is_some() { EXTRA_NETWORK_NAMES } else { EXTRA_NETWORK_NAME }
 }
 
 /// Returns the label that sets the pod range.
@@ -220,12 +263,12 @@ pub const IGNORED: &[(&str, &str)] = &[
         heapster_enabled cluster_basic_auth_secret cluster_root_domain_name"),
     ("Dashboard", "kube_dashboard_enabled kube_dashboard_version metrics_scraper_tag influx_grafana_dashboard_enabled"),
     ("Helm", "helm_client_tag helm_client_url helm_client_sha256 tiller_enabled tiller_namespace tiller_tag"),
-    ("Only in magnum-cluster-api", "api_server_cert_sans api_server_floating_ip api_server_tls_cipher_suites kubelet_tls_cipher_suites
-        boot_volume_availability_zone control_plane_availability_zones different_failure_domain dns_cluster_domain
+    ("Only in magnum-cluster-api", "api_server_tls_cipher_suites kubelet_tls_cipher_suites
+        boot_volume_availability_zone different_failure_domain dns_cluster_domain
         cilium_hubble_ui_enabled manila_csi_enabled manila_csi_plugin_tag manila_csi_share_network_id"),
     ("Only in magnum-capi-helm", "capi_helm_chart_version csi_cinder_allow_volume_expansion csi_cinder_availability_zone csi_cinder_fstype
         csi_cinder_reclaim_policy csi_cinder_volume_binding_mode etcd_blockdevice_size etcd_blockdevice_type etcd_blockdevice_volume_az
-        etcd_blockdevice_volume_type extra_network_name extra_network_names"),
+        etcd_blockdevice_volume_type"),
     ("Swarm and Mesos", "swarm_strategy mesos_slave_executor_env_variables mesos_slave_image_providers mesos_slave_isolation
         mesos_slave_work_dir"),
 ];

@@ -2,6 +2,11 @@
 //!
 //! Boot scripts paste some values into kubeadm's YAML and into file names, so those are checked against the characters that they may have.
 
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, Ipv4Addr},
+};
+
 use derive_more::Display;
 use model::{
     cluster::{brake::MaxUnhealthy, skew::KubeVersion, window::Window},
@@ -14,6 +19,8 @@ const MAX_CIDRS: usize = 50;
 /// Four labels with options share Nova's user data.
 const MAX_OPTIONS_BYTES: usize = 1_000;
 const MAX_LINE_BYTES: usize = 500;
+const MAX_ITEMS: usize = 20;
+const MAX_NAME_BYTES: usize = 253;
 
 /// A command-line option, without its dashes.
 pub type Flag = (String, String);
@@ -41,6 +48,16 @@ pub enum Kind {
     Network(u8, u8),
     #[display("1 to {MAX_CIDRS} IPv4 CIDRs, separated by commas")]
     Networks,
+    #[display("none, or 1 to {MAX_CIDRS} IPv4 CIDRs, separated by commas")]
+    NetworksOrNone,
+    #[display("an IPv4 address")]
+    Address,
+    #[display("1 to {_0} different names, separated by commas or spaces")]
+    Names(usize),
+    #[display("1 to {MAX_ITEMS} different lowercase DNS names or IP addresses, separated by commas or spaces")]
+    Hosts,
+    #[display("amounts such as nvidia.com/gpu:2, separated by commas or spaces")]
+    Resources,
     #[display("options such as --name=value, without spaces or $ in values, in {MAX_OPTIONS_BYTES} bytes")]
     Options,
     #[display("names of admission plugins, separated by commas")]
@@ -67,6 +84,13 @@ impl Kind {
             Self::Choice(values) => values.contains(&text),
             Self::Network(min, max) => network::parse(text).is_some_and(|cidr| (min..=max).contains(&cidr.prefix_len())),
             Self::Networks => cidrs(text).is_some(),
+            Self::NetworksOrNone => text == "none" || cidrs(text).is_some(),
+            Self::Address => text.parse::<Ipv4Addr>().is_ok(),
+            Self::Names(max) => is_list(text, max, |name| (!name.contains(char::is_control)).then_some(name)),
+            Self::Hosts => is_list(text, MAX_ITEMS, |host| {
+                (host.parse::<IpAddr>().is_ok() || is_dns_name(host.strip_prefix("*.").unwrap_or(host))).then_some(host)
+            }),
+            Self::Resources => is_list(text, MAX_ITEMS, |item| Some(resource(item)?.0)),
             Self::Options => flags(text).is_some(),
             Self::Plugins => consists_of(text, ", "),
             Self::Registry => consists_of(text, ".:/_-"),
@@ -80,6 +104,31 @@ impl Kind {
 
 fn consists_of(text: &str, punctuation: &str) -> bool {
     text.chars().all(|character| character.is_ascii_alphanumeric() || punctuation.contains(character))
+}
+
+/// Splits a list. With commas, its items may have spaces.
+pub(crate) fn items(text: &str) -> Vec<&str> {
+    text.split(if text.contains(',') { ',' } else { ' ' }).map(str::trim).filter(|item| !item.is_empty()).collect()
+}
+
+/// `key` returns the part of a valid item that must be unique.
+fn is_list(text: &str, max: usize, key: fn(&str) -> Option<&str>) -> bool {
+    let all = items(text);
+    let keys = BTreeSet::from_iter(all.iter().filter(|item| item.len() <= MAX_NAME_BYTES).filter_map(|item| key(item)));
+    (1..=max).contains(&all.len()) && keys.len() == all.len()
+}
+
+/// kubeadm refuses all others.
+fn is_dns_name(text: &str) -> bool {
+    let is_part = |part: &str| (1..=63).contains(&part.len()) && consists_of(part, "-") && part.trim_matches('-') == part;
+    text.split('.').all(is_part) && !text.contains(char::is_uppercase)
+}
+
+/// Parses an item of [`Kind::Resources`]. Kubernetes requires a domain in the name of an extended resource.
+pub fn resource(item: &str) -> Option<(&str, u32)> {
+    let (name, amount) = item.split_once([':', '='])?;
+    let (domain, rest) = name.split_once('/')?;
+    (is_dns_name(domain) && !rest.is_empty() && consists_of(rest, "-_.")).then_some((name, amount.parse().ok()?))
 }
 
 /// Parses [`Kind::Networks`].

@@ -4,12 +4,13 @@ use std::{collections::BTreeMap, fmt};
 
 use derive_more::Display;
 use model::{
+    cluster::ClusterSpec,
     defaults,
     driver::Subject,
     network::{self, Cidr},
 };
 
-use crate::kind::Kind;
+use crate::kind::{Kind, items};
 
 /// The labels of a cluster, template or node group.
 pub type Labels = BTreeMap<String, String>;
@@ -46,6 +47,8 @@ pub struct Label {
     pub is_always_checked: bool,
     /// The response where it has no effect.
     pub if_ignored: IfIgnored,
+    /// The cluster version that has introduced it, if older clusters may have it without an effect.
+    pub since: u32,
 }
 
 /// A requirement in words, and its test.
@@ -91,6 +94,10 @@ pub enum Change {
     Live,
     #[display("replaces the group's nodes")]
     Group,
+    #[display("replaces the group's workers")]
+    Workers,
+    #[display("replaces the nodes that must move")]
+    Zones,
     #[display("replaces the masters")]
     Masters,
     #[display("replaces all nodes")]
@@ -115,9 +122,14 @@ pub enum IfIgnored {
 }
 
 impl Label {
-    /// Whether the cluster meets its condition.
+    /// Whether the cluster is older than the label. A change can adopt the newer labels, except those that only a creation reads.
+    pub fn is_dormant(&self, cluster: &ClusterSpec) -> bool {
+        self.since > if self.change == Change::Fixed { cluster.created_version } else { cluster.label_version }
+    }
+
+    /// Whether the cluster knows the label, and meets its condition.
     pub fn applies(&self, subject: Subject<'_>) -> bool {
-        self.condition.is_none_or(|(_, holds)| holds(subject))
+        !self.is_dormant(subject.cluster) && self.condition.is_none_or(|(_, holds)| holds(subject))
     }
 
     /// Returns its text if it is set, valid or not.
@@ -139,6 +151,11 @@ impl Label {
     /// Reads a number, which must be set or have a default.
     pub fn number(&self, labels: &Labels) -> Result<u32, Invalid> {
         self.text(labels)?.and_then(|text| text.parse().ok()).ok_or_else(|| self.invalid(self.kind))
+    }
+
+    /// Reads a list, which is empty if the label is not set.
+    pub fn list<'a>(&self, labels: &'a Labels) -> Result<Vec<&'a str>, Invalid> {
+        Ok(self.text(labels)?.map(items).unwrap_or_default())
     }
 
     /// Reads a boolean.

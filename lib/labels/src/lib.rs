@@ -8,19 +8,33 @@ mod kind;
 mod label;
 
 use model::{
+    cluster::ClusterSpec,
     defaults,
     driver::{Setting, Subject},
 };
 
 pub use self::{
     declared::*,
-    kind::{Flag, Kind, cidrs, flags},
+    kind::{Flag, Kind, cidrs, flags, resource},
     label::{Change, Condition, Drivers, IfIgnored, Invalid, Label, Labels, get},
 };
 
 /// Returns the declaration of a label that has an effect with some driver.
 pub fn find(name: &str) -> Option<&'static Label> {
     ALL.iter().find(|label| label.name == name)
+}
+
+/// Returns the labels of a cluster or of one of its groups, without the [dormant](Label::is_dormant) ones.
+pub fn active(cluster: &ClusterSpec, labels: &Labels) -> Labels {
+    let mut active = labels.clone();
+    active.retain(|name, _| find(name).is_none_or(|label| !label.is_dormant(cluster)));
+    active
+}
+
+/// Whether a change of labels makes an older cluster adopt the newer ones: it sets one of those, or changes the API's ranges.
+pub fn adopts_newer(before: &Labels, after: &Labels) -> bool {
+    let set = ALL.iter().filter(|label| label.since > 0 && label.change != Change::Fixed && label.given(after).is_some());
+    set.chain(&API_RANGES).any(|label| label.given(before) != label.given(after))
 }
 
 /// Whether `setting` is a label that has an effect with this driver.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     error::Error,
-    ident::segment,
+    ident::{is_id, segment},
     page,
     session::{Session, Target, ensure_success, invalid_response, read_at},
     transport::HttpResponse,
@@ -38,6 +38,7 @@ impl Collection {
     pub const VOLUMES: Self = Self { target: Target::CINDER, path: "/volumes", key: "volume" };
     pub const BALANCERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/loadbalancers", key: "loadbalancer" };
     pub const LISTENERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/listeners", key: "listener" };
+    pub const BALANCER_FLAVORS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/flavors", key: "flavor" };
     pub const POOLS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/pools", key: "pool" };
 }
 
@@ -49,6 +50,17 @@ impl Collection {
         let query: Vec<_> = query.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect();
         let path = format!("{}{detail}?{}", self.path, query.join("&"));
         page::all_with_headers(session, self.target, &path, &format!("{}s", self.key), &self.headers()).await
+    }
+
+    /// Lists the resources whose `field` has this value.
+    pub async fn with(self, session: &Session, field: &str, value: &str) -> Result<Vec<Value>, Error> {
+        Ok(self.list(session, &[(field, value)]).await?.into_iter().filter(|found| found[field] == value).collect())
+    }
+
+    /// Lists the resources of Neutron or Octavia with this ID, or else this name.
+    pub async fn named(self, session: &Session, ident: &str) -> Result<Vec<Value>, Error> {
+        let by_id = if is_id(ident) { self.with(session, "id", ident).await? } else { Vec::new() };
+        if by_id.is_empty() { self.with(session, "name", ident).await } else { Ok(by_id) }
     }
 
     /// Lists a collection below one resource, such as the `members` of a pool.

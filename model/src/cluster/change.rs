@@ -40,7 +40,7 @@ pub fn is_unfinished(cluster: &Cluster) -> bool {
 /// The spec that a change asks for.
 #[derive(Clone, PartialEq, Message)]
 pub struct Target {
-    /// Only its labels and flavors are used.
+    /// Only its labels, their version and its flavors are used.
     #[prost(message, required, tag = "1")]
     pub spec: ClusterSpec,
     /// Only its flavors are used.
@@ -63,8 +63,8 @@ impl Target {
 
     /// Edits the records of a cluster and its groups.
     pub fn apply(&self, cluster: &mut Cluster, groups: &mut [NodeGroup]) {
-        let ClusterSpec { labels, flavor_id, master_flavor_id, .. } = self.spec.clone();
-        cluster.wanted = ClusterSpec { labels, flavor_id, master_flavor_id, ..cluster.wanted.clone() };
+        let ClusterSpec { labels, label_version, flavor_id, master_flavor_id, .. } = self.spec.clone();
+        cluster.wanted = ClusterSpec { labels, label_version, flavor_id, master_flavor_id, ..cluster.wanted.clone() };
         let ResolvedIds { flavor, master_flavor, .. } = self.resolved.clone();
         let resolved = ResolvedIds { flavor, master_flavor, ..cluster.resolved.as_deref().cloned().unwrap_or_default() };
         cluster.resolved = (resolved != ResolvedIds::default()).then(|| Box::new(resolved));

@@ -148,6 +148,12 @@ pub struct ClusterSpec {
     /// Whether the given labels were merged with the template's.
     #[prost(bool, tag = "13")]
     pub merge_labels: bool,
+    /// The cluster version at its creation, which selects its defaults. It is 0 below version 18, and with drivers that have no use for it.
+    #[prost(uint32, tag = "14")]
+    pub created_version: u32,
+    /// Labels that a later cluster version has introduced have no effect, so that an upgrade of the members changes no cluster.
+    #[prost(uint32, tag = "15")]
+    pub label_version: u32,
 }
 
 /// The observed state of a cluster.

@@ -75,6 +75,9 @@ pub struct Node {
     /// The operation that replaces the node. Kept until the node is ready or gone, so that one failure causes one replacement.
     #[prost(message, optional, tag = "85")]
     pub healed_by: Option<OperationId>,
+    /// Its zone, if its group is spread over a list of them. Such a list needs cluster version 18.
+    #[prost(string, optional, tag = "86")]
+    pub zone: Option<String>,
 }
 
 impl Record for Node {

@@ -11,6 +11,7 @@ pub mod query;
 pub mod queue;
 pub(crate) mod removal;
 pub(crate) mod sizes;
+pub mod spread;
 
 use crate::{
     cluster::Status,

@@ -11,7 +11,7 @@ use crate::{
     cluster::Status,
     id::ClusterId,
     node::{self, Node},
-    nodegroup::{NodeGroup, ROLE_MASTER, change::GroupChange, query},
+    nodegroup::{NodeGroup, ROLE_MASTER, change::GroupChange, query, spread},
     operation::{Machine, Operation},
     tables::{Fault, View},
 };
@@ -24,7 +24,8 @@ pub(crate) fn pinned(operation: &Operation) -> Vec<Machine> {
     roll.batch.iter().chain(roll.waiting.iter().filter(|machine| machine.pinned || unmarked)).cloned().collect()
 }
 
-/// Returns the nodes to remove, in order: the pinned ones, then each group's surplus. Nodes that are not ready go before the youngest.
+/// Returns the nodes to remove, in order: the pinned ones, then each group's surplus. Nodes that are not ready go before the youngest
+/// of the fullest zones.
 pub(crate) fn select(
     view: &(impl View + ?Sized),
     cluster: ClusterId,
@@ -46,7 +47,9 @@ pub(crate) fn select(
             if !may_have_surged && !changes.iter().any(|change| change.group == group.id && change.node_count.is_some()) {
                 continue;
             }
-            staying.sort_by_key(|node| (!node.not_ready, Reverse(node.serial)));
+            staying.sort_by_key(|node| (node.not_ready, node.serial));
+            spread::interleave(&mut staying, |node| (node.not_ready, node.zone.as_deref()));
+            staying.reverse();
         }
         let surplus = staying.len().saturating_sub(usize::try_from(group.node_count).unwrap_or(usize::MAX));
         selected.extend(staying.into_iter().take(surplus).filter_map(Machine::of));

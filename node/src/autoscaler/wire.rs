@@ -239,9 +239,10 @@ struct Condition {
 
 impl NodeTemplate {
     pub(super) fn of(group: &scaling::Group) -> Option<Self> {
-        let scaling::Template { cores, memory_mb, pods, labels } = group.template.clone()?;
+        let scaling::Template { cores, memory_mb, pods, resources: extended, labels } = group.template.clone()?;
         let resources = [("cpu", cores.to_string()), ("memory", format!("{memory_mb}Mi")), ("pods", pods.to_string())];
-        let capacity = BTreeMap::from(resources.map(|(name, text)| (name.to_owned(), Quantity { text })));
+        let resources = resources.into_iter().chain(extended.iter().map(|(name, amount)| (name.as_str(), amount.to_string())));
+        let capacity = BTreeMap::from_iter(resources.map(|(name, text)| (name.to_owned(), Quantity { text })));
         let taint = |taint: model::nodegroup::Taint| Taint { key: taint.key, value: taint.value.unwrap_or_default(), effect: taint.effect };
         let conditions = vec![Condition { kind: "Ready".to_owned(), status: "True".to_owned() }];
         let node = Node {

@@ -16,7 +16,7 @@ impl Run {
         let site = self.site.lock();
         let is_irrelevant = |fault: &Action| match fault {
             Action::DnsDown | Action::ProxyDown | Action::Webhook => true,
-            Action::BlockTraffic => false,
+            Action::BlockTraffic | Action::ZoneFull => false,
             Action::Budget => matches!(action, Action::Grow | Action::AddGroup | Action::ReplaceMaster | Action::MasterFlavor),
             Action::NoHost => {
                 !matches!(action, Action::WorkerFlavor | Action::MasterFlavor) && site.nodes().count() > site.masters().count()
@@ -82,7 +82,16 @@ impl Run {
         let has_read_cloud =
             after == Action::HourPasses && !site.faults.iter().any(|fault| (Action::NovaDown..=Action::OctaviaDown).contains(fault));
         let shares_host = site.masters().map(|master| &master.host).collect::<BTreeSet<_>>().len() < site.masters().count();
+        let label = |name: &str| text(&cluster["labels"][name]);
+        let zones = ["control_plane_availability_zones", "availability_zones"].map(label).into_iter().find(|list| !list.is_empty());
+        let is_uneven = |list: &str| {
+            let counts = || list.split(' ').map(|zone| site.masters().filter(|master| master.zone == zone).count());
+            counts().sum::<usize>() != site.masters().count() || counts().max() > counts().min().map(|min| min + 1)
+        };
         let claims = [
+            (is_complete && site.masters().count() > 1 && zones.is_some_and(is_uneven), "the masters are not spread over their zones"),
+            (has_read_cloud && site.admits_other_than(22, label("ssh_allowed_cidrs")), "the ranges for SSH are wrong"),
+            (has_read_cloud && site.admits_other_than(6443, label("master_lb_allowed_cidrs")), "the ranges for the API are wrong"),
             (has_read_cloud && !site.balancer_is_sound(), "the load balancer is broken"),
             (has_read_cloud && site.masters().any(|master| master.renewal_has_failed), "a master's certificate is about to expire"),
             (has_read_cloud && site.webhook_is_changed(), "the user's webhook is still changed"),

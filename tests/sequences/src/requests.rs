@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::{
     member::Member,
     sequence::{Action, Shape},
-    site::{BROKEN, FLAVORS, IMAGES, items, text},
+    site::{BROKEN, FLAVORS, IMAGES, USER_ADDRESS, items, text},
 };
 
 pub(crate) const CLUSTER: &str = "/v1/clusters/shop";
@@ -32,6 +32,13 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
     match shape {
         Shape::One | Shape::OneBalanced => (cluster["master_count"], cluster["docker_volume_size"]) = (1.into(), 5.into()),
         Shape::Three => {}
+        Shape::Zoned => {
+            let access =
+                [("master_lb_allowed_cidrs", "192.0.2.0/24"), ("api_server_floating_ip", USER_ADDRESS), ("master_lb_flavor", "pair")];
+            for (name, value) in [("availability_zones", "a b c"), ("extra_network_names", "storage")].into_iter().chain(access) {
+                cluster["labels"][name] = value.into();
+            }
+        }
         Shape::ThreeHealing => {
             for (name, value) in [("auto_healing_enabled", "true"), ("auto_healing_after", "60"), ("boot_volume_size", "10")] {
                 cluster["labels"][name] = value.into();
@@ -101,7 +108,35 @@ pub(crate) async fn start_fleet(member: &Member, cluster: &Value, choice: usize)
 /// Returns `None` if the action is no request, or has no target.
 pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice: usize) -> Result<Option<Request>> {
     let other_flavor = |field: &str| FLAVORS.iter().map(|(name, _)| *name).filter(|name| cluster[field] != *name).nth(choice % 2);
+    let label = |choices: [(&str, &str); 6]| patch(&format!("/labels/{}", choices[choice % 6].0), choices[choice % 6].1);
+    let ranges = ["198.51.100.0/24", "192.0.2.0/24,203.0.113.0/24", ""][choice % 3];
     Ok(Some(match action {
+        Action::WorkerPorts => label([
+            ("extra_network_names", "storage public"),
+            ("extra_network_names", ""),
+            ("extra_security_groups", "monitoring"),
+            ("extra_network_port_type", "direct"),
+            ("worker_server_type", "bm"),
+            ("node_resources", "nvidia.com/gpu:1"),
+        ]),
+        Action::Zones => label([
+            ("availability_zones", "a b"),
+            ("availability_zones", "c b a"),
+            ("availability_zones", "b c"),
+            ("availability_zones", ""),
+            ("control_plane_availability_zones", "c"),
+            ("control_plane_availability_zones", "b c nova"),
+        ]),
+        Action::ControlPlane => label([
+            ("secrets_encryption", "false"),
+            ("secrets_encryption", "true"),
+            ("control_plane_profiling", "true"),
+            ("api_server_cert_sans", "api.shop.test"),
+            ("config_drive", "true"),
+            ("secrets_encryption", ""),
+        ]),
+        Action::SshRanges => patch("/labels/ssh_allowed_cidrs", ranges),
+        Action::ApiRanges => patch("/labels/master_lb_allowed_cidrs", ranges),
         Action::Grow => resize(member, "default-worker", |count| count + 1, None).await?,
         Action::Shrink => resize(member, "default-worker", |count| count.saturating_sub(1), None).await?,
         Action::ReplaceWorker => return replace(member, "minion", choice).await,

@@ -17,6 +17,8 @@ pub(crate) enum Shape {
     Three,
     /// Three masters with boot volumes and auto-healing.
     ThreeHealing,
+    /// Three masters in three zones, with restricted access, an extra network, and a floating IP of the user.
+    Zoned,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -29,15 +31,22 @@ pub(crate) enum Action {
     DeleteGroup,
     UpgradeGroup,
     NodeLabels,
+    /// Extra networks, security groups, and the type of server.
+    WorkerPorts,
     WorkerFlavor,
     // Those that replace no node.
     AddOn,
+    SshRanges,
+    ApiRanges,
     RotateTrust,
     // Those that reach the masters.
     ReplaceMaster,
     MasterFlavor,
     MasterCount,
     KubeletOptions,
+    Zones,
+    /// The encryption of Secrets, profiling, the names of the API, and config drives.
+    ControlPlane,
     BrokenOptions,
     Upgrade,
     UpgradeToBroken,
@@ -64,6 +73,8 @@ pub(crate) enum Action {
     // Faults, which last until `EndFaults`.
     TightQuota,
     NoHost,
+    /// One zone builds no server.
+    ZoneFull,
     NovaDown,
     NeutronDown,
     CinderDown,

@@ -13,7 +13,7 @@ use model::{
         resolved,
     },
     command::{ClusterResize, ClusterRestore, ClusterUpgrade},
-    driver::Subject,
+    driver::{Setting, Subject},
     id::{NodeGroupId, OperationId},
     nodegroup::{self, NodeGroup, ROLE_MASTER},
     template::{self, TemplateSpec},
@@ -286,7 +286,7 @@ struct Images {
     target: Option<String>,
 }
 
-/// Checks that the image of an upgrade's template still exists. A missing template, cluster or node group is reported later.
+/// Checks the image and the labels of an upgrade's template. A missing template, cluster or node group is reported later.
 async fn images(call: &Call<'_>, scope: Scope<'_>, (template, group): (&str, Option<&str>)) -> Result<Images, Error> {
     if call.app.settings.lookups.is_none() {
         return Ok(Images::default());
@@ -297,7 +297,12 @@ async fn images(call: &Call<'_>, scope: Scope<'_>, (template, group): (&str, Opt
     let Found::One(cluster) = cluster::query::find(&*reading.view, ident(call.param(0)), scope)? else { return Ok(Images::default()) };
     let groups = nodegroup::query::of_cluster(&*reading.view, cluster.id)?;
     let group = group.map(|name| nodegroup::query::find(&*reading.view, cluster.id, ident(name))).transpose()?.flatten();
+    let (from, mut labels) =
+        (template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default().spec, cluster.wanted.labels.clone());
     drop(reading);
+    cluster::upgrade::relabel(&mut labels, &from, &template.spec, true);
+    let subject = (cluster.driver.as_str(), Subject { cluster: &cluster.wanted, template: &from });
+    lookup::in_labels(call, subject, Setting::Label, (&cluster.wanted.labels, &labels)).await?;
     // An additional group follows the masters to the very image that they run.
     let of_masters = cluster.resolved.and_then(|ids| ids.image).filter(|_| group.is_some_and(|group| !group.is_default));
     let name = template.spec.image_id;

@@ -2,6 +2,8 @@
 //!
 //! Every label and field of Magnum is honoured, refused here, or named in a warning that becomes an event of the cluster.
 
+use std::net::Ipv4Addr;
+
 use labels::{Kind, Labels};
 use model::{
     Class, View,
@@ -121,6 +123,14 @@ pub(super) fn fixed_subnet(call: &Call<'_>, driver: &str, subject: Subject<'_>, 
         return Ok(());
     }
     let subnet = network::parse(range).ok_or_else(|| Error::invalid(format!("fixed_subnet must be an IPv4 subnet, not {range}")))?;
+    let label = labels::API_SERVER_FIXED_IP;
+    let chosen = label.given(&subject.cluster.labels).filter(|_| !ignores(call, driver, subject, Setting::Label(label.name)));
+    if chosen
+        .and_then(|text| text.parse::<Ipv4Addr>().ok())
+        .is_some_and(|chosen| chosen <= subnet.network() || chosen >= subnet.broadcast())
+    {
+        return Err(Error::invalid(label.invalid(format_args!("a host's address in fixed_subnet, {subnet}")).to_string()));
+    }
     ranges(call, driver, subject).map_or(Ok(()), |ranges| ranges.check_subnet(subnet).map_err(Error::invalid))
 }
 
@@ -292,7 +302,14 @@ fn ignored_labels<'l>(
     let ignored = |(name, value): &(&'l str, &str)| {
         ignores(call, driver, subject, setting(name)) || (!declared && labels::restricts_access(name, value))
     };
-    labels::requested(labels).filter(ignored).map(|(name, value)| ignored_label(name, value, &format!("with driver {driver}"))).collect()
+    let describe = |(name, value)| match labels::find(name) {
+        Some(label) if label.is_dormant(subject.cluster) && driver::maintains_clusters(call, driver) => {
+            let described = ignored_label(name, value, "until the operator has run `jeroboam upgrade finalize`")?;
+            Ok(format!("{described} (it is newer than this cluster; see docs/reference/labels.md)"))
+        }
+        _ => ignored_label(name, value, &format!("with driver {driver}")),
+    };
+    labels::requested(labels).filter(ignored).map(describe).collect()
 }
 
 fn ignored_label(name: &str, value: &str, context: &str) -> Result<String, Error> {

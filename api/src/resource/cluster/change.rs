@@ -4,7 +4,7 @@ use model::{
     Class, Command, View,
     cluster::{Cluster, change::Target},
     command::ClusterChange,
-    driver::Subject,
+    driver::{Setting, Subject},
     id::OperationId,
     ledger, node,
     nodegroup::{self, NodeGroup},
@@ -56,6 +56,10 @@ pub(crate) async fn command(
         return Err(Error::invalid(format!("the number of masters must be odd, and at most {MAX_MASTERS}")));
     }
     admission::growth(call, view, cluster, (masters, target.master_count))?;
+    let of_group = target.group.as_ref().and_then(|new| Some((&groups.iter().find(|old| old.id == new.id)?.labels, &new.labels)));
+    if of_group.into_iter().chain([(&cluster.wanted.labels, &target.spec.labels)]).any(|(old, new)| labels::adopts_newer(old, new)) {
+        target.spec.label_version = driver::spec_version(call, view, &cluster.driver)?;
+    }
     let subject = (cluster.driver.as_str(), Subject { cluster: &target.spec, template: &template });
     let mut warning = admission::relabel(call, subject, None, (&cluster.wanted.labels, &target.spec.labels))?;
     let has_bound = groups.iter().any(|group| group.role == "worker" && group.max_node_count.is_some());
@@ -72,6 +76,7 @@ pub(crate) async fn command(
     let after = Records { cluster: &changed, groups: &changed_groups, ..before };
     let nodes = driver::capabilities(call, &cluster.driver).map_or(Ok(Vec::new()), |driver| driver.outdated(before, after, &rows));
     let nodes = nodes.map_err(Error::invalid)?;
+    look_up_labels(call, before, after).await?;
     if target.master_count != masters || nodes.iter().any(|node| node.master) {
         require_ready_masters(view, cluster, &nodes)?;
     }
@@ -109,6 +114,19 @@ pub(super) fn of_only_master(
         max_batch_size: 1,
         warning: None,
     }))
+}
+
+/// Checks the resources that labels name for the first time, which includes the labels that have had no effect so far.
+async fn look_up_labels(call: &Call<'_>, before: Records<'_>, after: Records<'_>) -> Result<(), Error> {
+    let (old, new) = (&before.cluster.wanted, &after.cluster.wanted);
+    let subject = (after.cluster.driver.as_str(), Subject { cluster: new, template: after.template });
+    lookup::in_labels(call, subject, Setting::Label, (&labels::active(old, &old.labels), &new.labels)).await?;
+    for (previous, group) in before.groups.iter().zip(after.groups) {
+        if !group.is_default {
+            lookup::in_labels(call, subject, Setting::Group, (&labels::active(old, &previous.labels), &group.labels)).await?;
+        }
+    }
+    Ok(())
 }
 
 /// The rollout would wait for such a master until its deadline.

@@ -171,6 +171,12 @@ pub(crate) fn maintains_clusters(call: &Call<'_>, driver: &str) -> bool {
     capabilities(call, driver).is_some_and(|driver| driver.maintains_clusters())
 }
 
+/// Returns the version for the spec of a cluster that is created, or adopts the newer labels, now.
+pub(super) fn spec_version(call: &Call<'_>, view: &dyn View, driver: &str) -> Result<u32, Error> {
+    let version = if maintains_clusters(call, driver) { model::meta::cluster_version(view)? } else { 0 };
+    Ok(if version >= model::version::VERSIONED_SPECS { version } else { 0 })
+}
+
 /// # Errors
 /// 400 that names `action`, unless the driver [maintains clusters](maintains_clusters).
 pub(crate) fn require_maintenance(call: &Call<'_>, driver: &str, action: &str) -> Result<(), Error> {

@@ -7,7 +7,7 @@ use model::{
     cluster::{Cluster, ClusterSpec, change::Target, query, resolved::ResolvedIds},
     command::{ClusterCreate, ClusterDelete, ClusterUpdate},
     defaults,
-    driver::Subject,
+    driver::{Setting, Subject},
     id::{ClusterId, NodeGroupId, OperationId},
     nodegroup, operation,
     template::{self, Template},
@@ -161,6 +161,7 @@ async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateReques
         versions::create(&command.spec, facts.kube_version)?;
     }
     facts.subnet.map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, &range))?;
+    lookup::in_labels(call, (&command.driver, subject), Setting::Label, (&labels::Labels::new(), &command.spec.labels)).await?;
     trust::check_caller(call, command.secrets.as_ref()).await?;
     if driver::creates_servers(call, &command.driver) && facts.ids != ResolvedIds::default() {
         command.resolved = Some(Box::new(facts.ids));
@@ -183,7 +184,7 @@ fn compose_create(call: &Call<'_>, view: &dyn View, request: CreateRequest) -> R
     let driver = driver::choose(view, &template.spec, &call.app.settings)?;
     privileged::allow(call, &driver, &template.spec.coe)?;
     let (node_count, master_count) = (request.node_count, request.master_count);
-    let spec = inherit(call, request, &template);
+    let spec = inherit(call, request, &template, driver::spec_version(call, view, &driver)?);
     let subject = Subject { cluster: &spec, template: &template.spec };
     let warning = admission::create(call, &driver, subject, (master_count, node_count))?;
     let max_node_count = admission::max_node_count(call, &driver, subject, node_count)?;
@@ -222,7 +223,7 @@ fn compose_create(call: &Call<'_>, view: &dyn View, request: CreateRequest) -> R
 }
 
 /// Overlays the request on the template's defaults.
-fn inherit(call: &Call<'_>, request: CreateRequest, template: &Template) -> ClusterSpec {
+fn inherit(call: &Call<'_>, request: CreateRequest, template: &Template, version: u32) -> ClusterSpec {
     let parent = &template.spec;
     let rng = &call.app.handle.platform().rng;
     let name = if request.name.is_empty() { defaults::name(rng.number(), rng.number(), NOUN) } else { request.name };
@@ -249,6 +250,8 @@ fn inherit(call: &Call<'_>, request: CreateRequest, template: &Template) -> Clus
         floating_ip_enabled: request.floating_ip_enabled.or(parent.floating_ip_enabled),
         master_lb_enabled: request.master_lb_enabled.or(parent.master_lb_enabled),
         merge_labels: request.merge_labels,
+        created_version: version,
+        label_version: version,
     }
 }
 

@@ -49,6 +49,8 @@ struct PlannedServer {
     /// The node that comes, and its flavor.
     new_name: Option<String>,
     flavor: Option<String>,
+    /// Its zone, unless the cloud chooses it.
+    zone: Option<String>,
 }
 
 /// The most that the nodes need at any time beyond the project's present usage. `cores` and `ram_mb` are null if a flavor is unknown.
@@ -118,9 +120,10 @@ fn planned(ServerChange { group, old, new }: ServerChange) -> PlannedServer {
         (None, _) => "create",
         (_, None) => "delete",
     };
+    let zone = new.as_ref().and_then(|new| new.zone.clone());
     let ((old_name, old_id), (new_name, flavor)) =
         (old.map(|old| (old.name, old.id)).unzip(), new.map(|new| (new.name, new.flavor)).unzip());
-    PlannedServer { action, nodegroup: group, old_name, old_id: old_id.flatten(), new_name, flavor }
+    PlannedServer { action, nodegroup: group, old_name, old_id: old_id.flatten(), new_name, flavor, zone }
 }
 
 /// Adds the growth of all servers to the largest batch, in which old and new ones exist together. Without `batch`, all do.

@@ -1,6 +1,6 @@
 //! Compares the nodes that the provisioner lists (`listed`) with the engine's report. Pure.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::collections::BTreeMap;
 
 use drivers_core::{
     DesiredCluster, ObservedNode,
@@ -110,7 +110,8 @@ pub(super) fn has_surplus(desired: &DesiredCluster, listed: &[ObservedNode]) -> 
     !surplus(desired, listed, &NodeReport::default()).is_empty()
 }
 
-/// Selects the workers beyond their group's size: those whose drain has begun, then those that are down, then the last by name.
+/// Selects the workers beyond their group's size: those whose drain has begun, then those that are down, then the last by name in the
+/// fullest zones.
 pub(super) fn surplus(desired: &DesiredCluster, listed: &[ObservedNode], report: &NodeReport) -> Vec<Machine> {
     let mut groups: BTreeMap<&str, Vec<&ObservedNode>> = BTreeMap::new();
     for node in listed.iter().filter(|node| !node.master) {
@@ -122,9 +123,11 @@ pub(super) fn surplus(desired: &DesiredCluster, listed: &[ObservedNode], report:
     for (name, mut nodes) in groups {
         let size = desired.groups.iter().find(|group| group.name == name).map_or(0, |group| group.node_count);
         let ready = |node: &ObservedNode| node.ready && report.nodes.iter().any(|known| known.name == node.name && known.ready);
-        nodes.sort_by_cached_key(|node| (!is_cordoned(node, report), ready(node), Reverse(node.name.clone())));
+        let class = |node: &ObservedNode| (is_cordoned(node, report), !ready(node));
+        nodes.sort_by_cached_key(|node| (class(node), node.name.clone()));
+        model::nodegroup::spread::interleave(&mut nodes, |node| (class(node), node.zone.as_deref()));
         let count = nodes.len().saturating_sub(usize::try_from(size).unwrap_or(usize::MAX));
-        surplus.extend(nodes.into_iter().take(count).map(machine));
+        surplus.extend(nodes.into_iter().rev().take(count).map(machine));
     }
     surplus
 }

@@ -47,6 +47,7 @@ pub(crate) fn engine(reported: SystemInfo, address: Option<String>) -> ObservedE
         address,
         image: reported.operating_system,
         group: None,
+        zone: None,
         master: false,
         ready: true,
         processors: reported.ncpu.and_then(|count| u32::try_from(count).ok()).unwrap_or(0),

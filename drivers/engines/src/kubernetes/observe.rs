@@ -86,6 +86,7 @@ pub fn node(node: &Value) -> ObservedNode {
         address: address.and_then(|address| text(address, "/address")).map(str::to_owned),
         image: text(node, "/status/nodeInfo/osImage").map(str::to_owned),
         group: None,
+        zone: None,
         master: labels.is_some_and(|labels| MASTERS.iter().any(|label| labels.get(label).is_some())),
         ready: readiness_of(node) == "True",
         processors: text(node, "/status/capacity/cpu").and_then(|cores| cores.parse().ok()).unwrap_or_default(),

@@ -234,6 +234,7 @@ fn node(reported: Node) -> Option<ObservedNode> {
         address: status.addr.filter(|address| !address.is_empty()),
         image: None,
         group: None,
+        zone: None,
         master: desired.role == Some(Role::MANAGER),
         ready: status.state == Some(NodeState::READY) && desired.availability == Some(Availability::ACTIVE),
         processors: u32::try_from(processors).unwrap_or(0),

@@ -59,6 +59,10 @@ pub struct FoundServer {
     pub addresses: Addresses,
     /// Whether it has a boot volume, and a data volume.
     pub volumes: [bool; 2],
+    /// Its zone.
+    pub zone: Option<String>,
+    /// The number of its extra ports.
+    pub extra_ports: usize,
 }
 
 /// The result of [`Survey::adopt`].
@@ -95,7 +99,11 @@ impl Survey {
             Kind::Router => Role::Router,
             Kind::Balancer => Role::Balancer,
             Kind::SecurityGroup => Role::SecurityGroup(if resource.name.ends_with("masters") { Tier::Masters } else { Tier::Workers }),
-            Kind::Port => Role::Port(self.node_in(resource, "port-")?),
+            Kind::Port => self.node_in(resource, "port-").map(Role::Port).or_else(|| {
+                let NodeId { group, index } = self.node_in(resource, "extra-port-")?;
+                let (position, group) = group.split_once('-')?;
+                Some(Role::ExtraPort(NodeId { group: group.to_owned(), index }, position.parse().ok()?))
+            })?,
             Kind::Volume => self
                 .node_in(resource, "boot-volume-")
                 .map(Role::BootVolume)
@@ -154,11 +162,13 @@ impl Survey {
         let holder = |role: Role| holders.get(&role).and_then(|(_, resource)| *resource);
         let describe = |(role, (entry, server)): (&Role, &&Item<'_>)| {
             let (Role::Server(node), Some(server)) = (role, server) else { return None };
-            let [port, boot, data, _, address] = Role::of_node(node).map(holder);
+            let [port, boot, data, _, address, extra @ ..] = Role::of_node(node).map(holder);
             let [fixed, floating] = [port, address].map(|part| part?.address.clone());
             let (id, flavor, image) = (server.id.clone(), server.flavor.clone(), server.image.clone().or_else(|| boot?.image.clone()));
-            let volumes = [boot.is_some(), data.is_some()];
-            Some((node.clone(), FoundServer { id, serial: entry.serial, flavor, image, addresses: Addresses { fixed, floating }, volumes }))
+            let (volumes, zone) = ([boot.is_some(), data.is_some()], server.zone.clone());
+            let (extra_ports, addresses) =
+                (extra.iter().rposition(Option::is_some).map_or(0, |last| last + 1), Addresses { fixed, floating });
+            Some((node.clone(), FoundServer { id, serial: entry.serial, flavor, image, addresses, volumes, zone, extra_ports }))
         };
         let servers: BTreeMap<_, _> = holders.iter().filter_map(describe).collect();
         let is_gone = |node: &&NodeId| !servers.contains_key(*node) && holder(Role::Port((*node).clone())).is_none();
@@ -201,7 +211,7 @@ fn holders<'i, 'r>(items: &'i [Item<'r>], ledger: &Ledger, has_joined: impl Fn(&
         let id = |role: Role| holders.get(&role).and_then(|(entry, _)| entry.id.as_ref());
         let fits = match &entry.role {
             Role::Address(node) => id(Role::Port(node.clone())).is_some_and(|port| resource.port.as_ref() == Some(port)),
-            Role::Port(node) | Role::BootVolume(node) | Role::DataVolume(node) => {
+            Role::Port(node) | Role::ExtraPort(node, _) | Role::BootVolume(node) | Role::DataVolume(node) => {
                 id(Role::Server(node.clone())).is_some_and(|server| resource.servers.contains(server))
             }
             _ => true,

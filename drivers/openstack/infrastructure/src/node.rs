@@ -28,6 +28,28 @@ pub struct Node {
     pub bare_metal: bool,
     /// Whether its port, floating IP and data volume outlive a failed or retired server, because nothing can replace them.
     pub is_permanent: bool,
+    /// Whether a virtual server gets a config drive.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub config_drive: bool,
+    /// The IDs of the user's security groups for its ports.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub security_groups: Vec<String>,
+    /// Its ports on the user's other networks; at most four.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub extra_ports: Vec<ExtraPort>,
+}
+
+/// A port beside that on the nodes' network.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtraPort {
+    /// The network's ID.
+    pub network: String,
+    /// Neutron's `binding:vnic_type`; `None` for that of the node's first port.
+    pub vnic_type: Option<String>,
+    /// Whether it gets the node's security groups, which Neutron refuses on a network without port security.
+    pub is_filtered: bool,
+    /// Whether it has no address. Nova accepts such a port only if it was requested so.
+    pub lacks_subnet: bool,
 }
 
 impl Node {
@@ -36,7 +58,7 @@ impl Node {
         json!({
             "name": self.name, "flavorRef": self.flavor.id, "imageRef": if self.boot_volume.is_some() { "" } else { &self.image },
             "availability_zone": self.zone, "block_device_mapping_v2": self.disks(boot_volume, data_volume),
-            "config_drive": self.bare_metal.then_some(true),
+            "config_drive": (self.bare_metal || self.config_drive).then_some(true),
         })
     }
 

@@ -95,6 +95,7 @@ pub(crate) struct Resource {
     /// Nova's digest of a server's host, and the name of its flavor.
     pub host: Option<String>,
     pub flavor: Option<String>,
+    pub zone: Option<String>,
     /// The image of a server or a boot volume.
     pub image: Option<String>,
     pub is_locked: bool,

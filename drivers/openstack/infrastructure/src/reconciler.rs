@@ -187,8 +187,13 @@ impl<'a> Reconciler<'a> {
             Err(error) if may_have_effect(&error) => failed(&error, vec![Change::Doubt(serial, error.to_string())]),
             Err(error) => {
                 let is_unsupported = error.status() == Some(NOT_IMPLEMENTED);
-                let remedy =
-                    if is_unsupported && *role == Role::Balancer { "; set the label octavia_provider or octavia_lb_algorithm" } else { "" };
+                let remedy = match role {
+                    Role::Balancer if is_unsupported => "; set the label octavia_provider or octavia_lb_algorithm",
+                    Role::Port(_) if error.to_string().contains("create_port:port_security_enabled") => {
+                        "; set the label port_security to the network's port_security_enabled"
+                    }
+                    _ => "",
+                };
                 let failure = Change::Fail {
                     role: role.clone(),
                     reason: format!("{error}{remedy}"),

@@ -100,7 +100,14 @@ impl Report {
 
     /// Describes the nodes and the load balancer.
     pub(crate) fn of(spec: Option<&Spec>, ledger: &Ledger, observation: &Observation, now_ms: u64) -> Self {
-        let address = |role| observation.resource(ledger.live(&role).filter(|entry| entry.state == State::Ready)?)?.address.clone();
+        let resource =
+            |role| observation.resource(ledger.live(&role).filter(|entry| matches!(entry.state, State::Ready | State::Borrowed))?);
+        let address = |role| resource(role)?.address.clone();
+        // The user's floating IP may have gone to another port since it was chosen.
+        let leads_to_api = spec.is_none_or(|spec| spec.borrowed(&Role::BalancerAddress).is_none())
+            || resource(Role::BalancerAddress)
+                .zip(resource(Role::Balancer))
+                .is_some_and(|(address, balancer)| address.port == balancer.port);
         let describe = |node: &NodeId| {
             let server = ledger.live(&Role::Server(node.clone()));
             let stage = match server.map(|entry| (entry.state, observation.presence(entry, now_ms))) {
@@ -118,7 +125,7 @@ impl Report {
         let leaving = ledger.entries().filter(|entry| entry.state == State::Condemned).filter_map(|entry| entry.role.node());
         Self {
             nodes: spec.iter().flat_map(|spec| spec.nodes.keys()).chain(leaving).map(describe).collect(),
-            balancer: Addresses { fixed: address(Role::Balancer), floating: address(Role::BalancerAddress) },
+            balancer: Addresses { fixed: address(Role::Balancer), floating: address(Role::BalancerAddress).filter(|_| leads_to_api) },
             ..Self::default()
         }
     }

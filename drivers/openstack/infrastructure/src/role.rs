@@ -83,6 +83,8 @@ pub enum Role {
     BalancerAddress,
     /// A node's port.
     Port(NodeId),
+    /// One of a node's [extra ports](crate::spec::Node::extra_ports), by its position.
+    ExtraPort(NodeId, usize),
     /// A node's boot volume. Nova could create it, but leaves it behind after some failed builds.
     BootVolume(NodeId),
     /// A node's second disk.
@@ -103,7 +105,7 @@ impl Role {
             Self::SecurityGroup(_) => Kind::SecurityGroup,
             Self::ServerGroup(_) => Kind::ServerGroup,
             Self::Balancer => Kind::Balancer,
-            Self::Port(_) => Kind::Port,
+            Self::Port(_) | Self::ExtraPort(..) => Kind::Port,
             Self::BootVolume(_) | Self::DataVolume(_) => Kind::Volume,
             Self::Server(_) => Kind::Server,
             Self::BalancerAddress | Self::Address(_) => Kind::FloatingIp,
@@ -113,7 +115,12 @@ impl Role {
     /// The node that it is a part of.
     pub fn node(&self) -> Option<&NodeId> {
         match self {
-            Self::Port(node) | Self::BootVolume(node) | Self::DataVolume(node) | Self::Server(node) | Self::Address(node) => Some(node),
+            Self::Port(node)
+            | Self::ExtraPort(node, _)
+            | Self::BootVolume(node)
+            | Self::DataVolume(node)
+            | Self::Server(node)
+            | Self::Address(node) => Some(node),
             _ => None,
         }
     }
@@ -124,8 +131,15 @@ impl Role {
     }
 
     /// All roles that a node can have.
-    pub fn of_node(node: &NodeId) -> [Self; 5] {
-        [Self::Port, Self::BootVolume, Self::DataVolume, Self::Server, Self::Address].map(|role| role(node.clone()))
+    pub fn of_node(node: &NodeId) -> [Self; 9] {
+        let [port, boot, data, server, address] =
+            [Self::Port, Self::BootVolume, Self::DataVolume, Self::Server, Self::Address].map(|role| role(node.clone()));
+        let [first, second, third, fourth] = Self::extra_ports(node);
+        [port, boot, data, server, address, first, second, third, fourth]
+    }
+
+    pub(crate) fn extra_ports(node: &NodeId) -> [Self; 4] {
+        std::array::from_fn(|position| Self::ExtraPort(node.clone(), position))
     }
 }
 
@@ -141,6 +155,7 @@ impl fmt::Display for Role {
             Self::Balancer => f.write_str("load balancer"),
             Self::BalancerAddress => f.write_str("floating IP of the load balancer"),
             Self::Port(node) => write!(f, "port of {node}"),
+            Self::ExtraPort(node, position) => write!(f, "extra port {position} of {node}"),
             Self::BootVolume(node) => write!(f, "boot volume of {node}"),
             Self::DataVolume(node) => write!(f, "data volume of {node}"),
             Self::Server(node) => write!(f, "server of {node}"),
@@ -160,7 +175,9 @@ impl Spec {
 
     pub(crate) fn wants(&self, role: &Role) -> bool {
         match role {
-            Role::Network | Role::Subnet | Role::SecurityGroup(_) => true,
+            Role::Network | Role::Subnet => true,
+            Role::SecurityGroup(_) => self.port_security,
+            Role::ExtraPort(node, position) => self.nodes.get(node).is_some_and(|node| *position < node.extra_ports.len()),
             Role::Router => matches!(self.network, Network::Own { .. }),
             Role::ServerGroup(group) => self.server_groups.contains_key(group),
             Role::Balancer => self.balancer.is_some(),
@@ -183,6 +200,7 @@ impl Spec {
     pub(crate) fn borrowed(&self, role: &Role) -> Option<&str> {
         match (&self.network, role) {
             (Network::Existing { network: id, .. }, Role::Network) | (Network::Existing { subnet: id, .. }, Role::Subnet) => Some(id),
+            (_, Role::BalancerAddress) => self.balancer.as_ref()?.borrowed_address.as_deref(),
             _ => None,
         }
     }
@@ -205,9 +223,10 @@ impl Spec {
                 let group = self.nodes.get(node).map(|node| Role::SecurityGroup(node.tier));
                 [Role::Network, Role::Subnet].into_iter().chain(group).collect()
             }
+            Role::ExtraPort(node, _) => Vec::from_iter(self.nodes.get(node).map(|node| Role::SecurityGroup(node.tier))),
             Role::Server(node) => {
                 let parts = [Role::Port, Role::BootVolume, Role::DataVolume].map(|part| part(node.clone()));
-                parts.into_iter().chain([Role::Router, Role::ServerGroup(node.group.clone())]).collect()
+                parts.into_iter().chain(Role::extra_ports(node)).chain([Role::Router, Role::ServerGroup(node.group.clone())]).collect()
             }
             Role::Address(node) => vec![Role::Port(node.clone()), Role::Router],
             _ => Vec::new(),

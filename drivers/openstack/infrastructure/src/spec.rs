@@ -7,21 +7,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::node::{Flavor, Node, Tier, Volume};
+pub use crate::node::{ExtraPort, Flavor, Node, Tier, Volume};
 use crate::role::Role;
 
 /// The desired infrastructure of one cluster. It refers to existing resources by ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spec {
-    /// The network for the router's gateway and for floating IPs.
+    /// The network for the router's gateway and for floating IPs; empty if there are neither.
     pub external_network: String,
     /// The nodes' network.
     pub network: Network,
+    /// Whether the nodes have security groups.
+    pub port_security: bool,
     /// The ingress rules of the two security groups.
     pub rules: Vec<Rule>,
     /// The load balancer in front of the masters.
     pub balancer: Option<Balancer>,
-    /// The address that it has had, and gets again if it is deleted.
+    /// The address that the user has chosen or that it has had, which it gets again if it is deleted.
     pub balancer_address: Option<String>,
     /// The roles that keep their resource, but get none if they lack one.
     pub paused: BTreeSet<Role>,
@@ -89,6 +91,19 @@ pub struct Balancer {
     pub monitor: bool,
     /// If not empty, only these ranges and the nodes' subnet may connect.
     pub allowed_cidrs: Vec<String>,
+    /// The ID of Octavia's flavor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flavor: Option<String>,
+    /// The ID of the user's floating IP, which is only borrowed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub borrowed_address: Option<String>,
+}
+
+impl Balancer {
+    /// OVN has neither timeouts nor `allowed_cidrs`. It keeps the client's address, so the masters' security group applies.
+    pub fn is_ovn(&self) -> bool {
+        self.provider.as_deref() == Some("ovn")
+    }
 }
 
 /// Identifies a node. An index is never reused within its group.

@@ -20,7 +20,7 @@ fn with_records<T>(desired: &DesiredCluster, work: impl FnOnce(Records<'_>) -> T
     work(Records { cluster: &cluster, template: &desired.template, groups: &desired.groups })
 }
 
-fn label(desired: &mut DesiredCluster, name: &str, value: &str) {
+pub(super) fn label(desired: &mut DesiredCluster, name: &str, value: &str) {
     desired.spec.labels.insert(name.to_owned(), value.to_owned());
 }
 
@@ -30,7 +30,7 @@ impl World {
     }
 
     /// The names of the nodes that `edit` would replace or remove, or the refusal.
-    fn affected(&self, edit: impl FnOnce(&mut DesiredCluster)) -> String {
+    pub(super) fn affected(&self, edit: impl FnOnce(&mut DesiredCluster)) -> String {
         let mut after = self.desired.clone();
         edit(&mut after);
         self.outdated(&after).map_or_else(|error| error, |nodes| Vec::from_iter(nodes.into_iter().map(|node| node.name)).join(" "))
@@ -58,13 +58,16 @@ impl World {
     }
 
     /// Makes a change as the conductor does, and checks its plan. After a failure, the spec is the earlier one.
-    async fn change(&mut self, edit: impl FnOnce(&mut DesiredCluster)) -> Result<(), String> {
+    pub(super) async fn change(&mut self, edit: impl FnOnce(&mut DesiredCluster)) -> Result<(), String> {
         let (stored, before, mut after) = (self.desired.clone(), self.nodes().await, self.desired.clone());
         edit(&mut after);
         let nodes = self.outdated(&after)?;
         self.desired = after;
         let roll = Some(Rollout::new(1, nodes.clone()));
-        let plan = self.plan(&Operation { kind: Kind::ClusterChange.into(), roll, ..Operation::default() }, None);
+        let operation = Operation { kind: Kind::ClusterChange.into(), roll, ..Operation::default() };
+        let plan = self.plan(&operation, None);
+        let planned =
+            with_records(&self.desired, |after| OpenStackCapabilities.plan(after, &operation, None, &self.rows())).unwrap().unwrap();
         for batch in nodes.into_iter().map(|node| [node.external_id]) {
             let mut result =
                 self.run(async |driver, mark, desired| driver.edit_nodes(mark, desired, NodeEdit::AddSuccessors(&batch)).await).await;
@@ -75,6 +78,11 @@ impl World {
         }
         self.update().await?;
         assert_eq!(self.difference(&before).await, plan);
+        let nodes = self.nodes().await;
+        for new in planned.into_iter().filter_map(|change| change.new) {
+            let server = self.list("servers").into_iter().find(|server| server["id"] == nodes[&new.name]).unwrap();
+            assert_eq!(server["availability_zone"].as_str(), new.zone.as_deref(), "{}", new.name);
+        }
         assert_eq!(self.outdated(&self.desired.clone()), Ok(Vec::new()));
         Ok(())
     }

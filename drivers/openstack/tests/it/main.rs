@@ -1,14 +1,18 @@
 //! The driver `openstack` on the fake cloud. The crate `infrastructure` tests the cloud's faults, and `tests/machines` boots real nodes.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
+mod access;
 mod changes;
 mod clouds;
+mod encryption;
 mod fake;
 mod lived_in;
+mod networks;
 mod rotation;
 mod scaling;
 mod stored;
 mod world;
+mod zones;
 
 use drivers_core::{Mark, NodeEdit};
 use model::{

@@ -31,13 +31,15 @@ async fn an_empty_group_has_a_template_and_the_masters_get_no_trust_for_it() {
         let mut further = group(serial, &format!("{name}-{serial}"), 0);
         (further.flavor_id, further.max_node_count) = (Some(name.to_owned()), max);
         further.node_labels.insert("kubernetes.io/arch".to_owned(), "arm64".to_owned());
+        further.labels.insert("node_resources".to_owned(), "nvidia.com/gpu:2".to_owned());
         world.desired.groups.push(further);
     }
+    world.desired.spec.label_version = model::VERSION;
     world.update().await.unwrap();
     let [default, large, retired] = &scaling::groups(&world.desired.groups, &world.rows(), &[]).unwrap()[..] else { panic!("not three") };
     assert!(default.instances.is_empty() && default.template.is_some() && retired.template.is_none());
     let template = large.template.clone().unwrap();
-    assert_eq!((template.cores, template.memory_mb, template.pods), (8, 1800, 110));
+    assert_eq!((template.cores, template.memory_mb, template.pods, template.resources["nvidia.com/gpu"]), (8, 1800, 110, 2));
     assert_eq!([&template.labels["magnum.openstack.org/nodegroup"], &template.labels["kubernetes.io/arch"]], ["large-3", "arm64"]);
 }
 

@@ -163,6 +163,21 @@ impl World {
         }
     }
 
+    /// A cluster of the current version with these labels, which are separated by semicolons. That of [`Self::new`] is older than 18.
+    pub(super) async fn labelled(masters: u32, workers: u32, labels: &str) -> Self {
+        let mut world = Self::new(masters, workers).await;
+        world.backend.cloud(|cloud| cloud.zones.extend(["a", "b", "c", "d"].map(|zone| (zone, true))));
+        let spec = &mut world.desired.spec;
+        spec.labels.extend(labels.split(';').filter_map(|label| label.split_once('=')).map(|(name, value)| (name.into(), value.into())));
+        (spec.created_version, spec.label_version) = (model::VERSION, model::VERSION);
+        world
+    }
+
+    pub(super) async fn keep_up(&self) -> BTreeMap<String, String> {
+        self.driver.upkeep().unwrap().repair(1, &self.desired).await.unwrap();
+        self.driver.condition(Some(1), &self.desired).await.unwrap().unwrap().findings
+    }
+
     /// Drops the driver's tokens and caches.
     pub(super) fn restart(&mut self) {
         let registry = drivers::registry(&Settings { openstack: Some(settings(&self.backend)), ..Settings::default() }).unwrap();

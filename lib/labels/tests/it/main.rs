@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs};
 
-use labels::{ALL, Change, Drivers, IGNORED, IfIgnored, Label, Labels};
+use labels::{ALL, Change, Drivers, IGNORED, IfIgnored, Kind, Label, Labels};
 use model::{
     cluster::{
         brake::{self, MaxUnhealthy},
@@ -23,7 +23,11 @@ fn each_label_is_declared_once() {
 fn each_declaration_is_consistent() {
     for label in ALL {
         assert_eq!(label.text(&Labels::new()).unwrap(), label.default);
-        assert!(label.is_per_group || label.change != Change::Group, "{} replaces a group's nodes, so it needs is_per_group", label.name);
+        assert!(
+            label.is_per_group || !matches!(label.change, Change::Group | Change::Workers),
+            "{} replaces a group's nodes, so it needs is_per_group",
+            label.name
+        );
         let follows_the_cluster = matches!(label.change, Change::Masters | Change::AllNodes);
         assert!(!(label.is_per_group && follows_the_cluster), "a group's change of {} would replace no node", label.name);
     }
@@ -47,17 +51,29 @@ fn an_address_that_others_would_read_as_octal_is_refused() {
     );
 }
 
+#[test]
+fn lists_are_read_with_commas_or_spaces_and_refused_if_unclear() {
+    let read =
+        |text: &str| labels::AVAILABILITY_ZONES.list(&[("availability_zones".into(), text.into())].into()).ok().map(|all| all.join("|"));
+    assert_eq!(["a b", " a , b,", "zone a, b"].map(|text| read(text).unwrap()), ["a|b", "a|b", "zone a|b"]);
+    assert_eq!([",", "a a", "a\nb"].map(read), [None, None, None]);
+    assert!(Kind::Hosts.accepts("*.example.org, api, 2001:db8::1") && Kind::Resources.accepts("a.io/gpu:1 b.io/x=2"));
+    assert!(["API.example.org", "a..b", "-a", "a_b", "a.", "https://a", "a:6443"].iter().all(|text| !Kind::Hosts.accepts(text)));
+    assert!(["cpu:1", "a.io/gpu", "a.io/gpu:-1", "a.io/gpu:1 a.io/gpu:2"].iter().all(|text| !Kind::Resources.accepts(text)));
+}
+
 fn row(label: &Label) -> String {
     let Label { name, summary, kind, drivers, change, .. } = label;
     let default = label.default.map(|default| format!("; default `{default}`")).unwrap_or_default();
     let condition = label.condition.map(|(text, _)| format!("; {text}")).unwrap_or_default();
     let group = if label.is_per_group { " A node group can have its own." } else { "" };
+    let since = if label.since > 0 { "; [newer label](#newer-labels)" } else { "" };
     let otherwise = match (drivers, label.if_ignored) {
         (Drivers::All, _) | (_, IfIgnored::Warn) => "",
         (_, IfIgnored::Refuse) => "; otherwise refused",
         (_, IfIgnored::Accept) => "; otherwise no warning",
     };
-    format!("| `{name}` | {summary}{group} | {kind}{default} | {drivers}{condition}{otherwise} | {change} |\n").replace('$', "`$`")
+    format!("| `{name}` | {summary}{group} | {kind}{default} | {drivers}{condition}{since}{otherwise} | {change} |\n").replace('$', "`$`")
 }
 
 #[test]

@@ -20,6 +20,8 @@ pub(crate) struct Etcd {
     members: BTreeMap<String, (String, String)>,
     /// The minor version of Kubernetes that all masters have reached. No earlier one can read the data.
     minor: String,
+    /// The key with which the first master has encrypted Secrets.
+    secrets_key: String,
     /// The bytes of a snapshot are its index in this list.
     snapshots: Vec<(Kubernetes, String)>,
 }
@@ -82,6 +84,11 @@ impl Site {
             }
             _ => {}
         }
+        let key = guest.file("encryption.yaml").split("\"secret\":\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap_or_default();
+        if key.is_empty() || (self.etcd.secrets_key != key && guest.setting("START") != "init") {
+            self.violate(format!("invariant 1, a master cannot read the Secrets: {}", guest.name));
+        }
+        key.clone_into(&mut self.etcd.secrets_key);
         if guest.minor() < self.etcd.minor.as_str() {
             self.violate(format!("invariant 5, a master was downgraded: {} has {} after {}", guest.name, guest.version, self.etcd.minor));
         }

@@ -21,6 +21,7 @@ impl Site {
                     .iter_mut()
                     .for_each(|flavor| flavor["no_host"] = (!used.contains(&flavor["id"])).into());
             }
+            Action::ZoneFull => drop(self.cloud.zones.insert(super::ZONES[choice % 3], false)),
             Action::NovaDown => self.cloud.faults.inject(Service::Nova, outage),
             Action::NeutronDown => self.cloud.faults.inject(Service::Neutron, outage),
             Action::CinderDown => self.cloud.faults.inject(Service::Cinder, outage),
@@ -113,6 +114,7 @@ impl Site {
         self.cloud.faults.clear();
         self.cloud.quotas.clear();
         self.cloud.quirks.clear();
+        self.cloud.zones.values_mut().for_each(|works| *works = true);
         self.set_balancer_status(&["ERROR", "PENDING_UPDATE"], "ACTIVE");
         for (kind, field) in [("flavors", "no_host"), ("servers", "locked")] {
             self.cloud.resources.all(kind).iter_mut().for_each(|resource| resource[field] = Value::Bool(false));

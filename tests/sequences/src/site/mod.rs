@@ -31,6 +31,9 @@ pub(crate) const IMAGES: [(&str, &str); 4] = [("old", "v1.33.6"), ("new", "v1.34
 /// The image whose kubelet does not start.
 pub(crate) const BROKEN: &str = "broken";
 pub(crate) const FLAVORS: [(&str, u64); 3] = [("small", 2), ("medium", 4), ("large", 8)];
+const ZONES: [&str; 3] = ["a", "b", "c"];
+/// A floating IP that the user has allocated.
+pub(crate) const USER_ADDRESS: &str = "172.24.200.1";
 /// The duration of the cloud's actions.
 const ACTION_NS: u64 = 3_000_000_000;
 
@@ -92,6 +95,14 @@ impl SharedSite {
         for (name, cores) in FLAVORS {
             cloud.resources.add("flavors", json!({"name": name, "vcpus": cores, "ram": 2048 * cores, "disk": 20}));
         }
+        cloud.zones.extend(ZONES.map(|zone| (zone, true)));
+        let users = [
+            ("networks", json!({"name": "storage"})),
+            ("balancer_flavors", json!({"name": "pair"})),
+            ("security_groups", json!({"name": "monitoring", "security_group_rules": [{"direction": "egress"}]})),
+            ("floatingips", json!({"floating_ip_address": USER_ADDRESS, "project_id": "demo"})),
+        ];
+        let protected = users.map(|(kind, resource)| (kind, text(&cloud.resources.add(kind, resource)["id"]).to_owned())).into();
         kubernetes.set_nodes(&[]);
         kubernetes.set("/api/v1/namespaces/kube-system/configmaps/kubelet-config", json!({}));
         Self(Arc::new(Mutex::new(Site {
@@ -104,7 +115,7 @@ impl SharedSite {
             may_discard: false,
             is_paused: false,
             violation: None,
-            protected: Vec::new(),
+            protected,
             kubernetes,
             endpoint: Default::default(),
             connections: Default::default(),

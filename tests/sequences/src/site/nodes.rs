@@ -32,6 +32,7 @@ pub(crate) struct Guest {
     pub version: String,
     pub flavor: String,
     pub host: String,
+    pub zone: String,
     pub is_master: bool,
     pub is_running: bool,
     pub has_joined: bool,
@@ -137,9 +138,10 @@ impl Site {
             &image["kube_version"],
             &server["flavor"]["original_name"],
             &server["hostId"],
+            &server["OS-EXT-AZ:availability_zone"],
         ];
-        let [server, token, image, version, flavor, host] = fields.map(|field| text(field).to_owned());
-        Some(Guest { server, token, image, version, flavor, host, is_running: true, ..Guest::default() })
+        let [server, token, image, version, flavor, host, zone] = fields.map(|field| text(field).to_owned());
+        Some(Guest { server, token, image, version, flavor, host, zone, is_running: true, ..Guest::default() })
     }
 
     pub(super) fn update_guests(&mut self) {

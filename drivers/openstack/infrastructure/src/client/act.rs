@@ -8,6 +8,8 @@ use crate::{ledger::Entry, plan::Action, role::Kind, spec::Spec};
 
 /// The most ports that a refused deletion names.
 const MAX_NAMED_PORTS: usize = 5;
+/// Octavia's OVN provider leaves the port of its health checks behind if any load balancer in the cloud has one with a similar address.
+const OVN_MONITOR: &str = "ovn-lb-hm:distributed";
 
 impl Client<'_> {
     /// Returns the new resource's ID.
@@ -50,15 +52,22 @@ impl Client<'_> {
         let mut result = kind.collection().delete(self.session, id).await;
         if let Err(Error::Refused { status: 409, message, .. }) = &mut result {
             let ports = self.blocking_ports(kind, id).await.unwrap_or_default();
+            if let (Kind::Subnet, [port]) = (kind, ports.as_slice())
+                && port.device_owner == OVN_MONITOR
+            {
+                return Collection::PORTS.delete(self.session, &port.id).await;
+            }
+            let describe = |port: neutron::Port| if port.name.is_empty() { port.id } else { format!("{} ({})", port.id, port.name) };
             if !ports.is_empty() {
-                message.push_str(&format!(" Ports in the way: {}.", ports.join(", ")));
+                let names = Vec::from_iter(ports.into_iter().take(MAX_NAMED_PORTS).map(describe));
+                message.push_str(&format!(" Ports in the way: {}.", names.join(", ")));
             }
         }
         result
     }
 
     /// Neutron's message does not name them.
-    async fn blocking_ports(&self, kind: Kind, id: &str) -> Result<Vec<String>, Error> {
+    async fn blocking_ports(&self, kind: Kind, id: &str) -> Result<Vec<neutron::Port>, Error> {
         let ports = match kind {
             Kind::SecurityGroup => neutron::ports_of_security_group(self.session, id).await?,
             Kind::Network => neutron::ports_of_network(self.session, id).await?,
@@ -69,8 +78,6 @@ impl Client<'_> {
             _ => Vec::new(),
         };
         // Neutron deletes its DHCP and metadata ports by itself.
-        let blocking = ports.into_iter().filter(|port| !["network:dhcp", "network:distributed"].contains(&port.device_owner.as_str()));
-        let describe = |port: neutron::Port| if port.name.is_empty() { port.id } else { format!("{} ({})", port.id, port.name) };
-        Ok(blocking.take(MAX_NAMED_PORTS).map(describe).collect())
+        Ok(ports.into_iter().filter(|port| !["network:dhcp", "network:distributed"].contains(&port.device_owner.as_str())).collect())
     }
 }

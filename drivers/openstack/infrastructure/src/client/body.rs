@@ -10,7 +10,7 @@ use crate::{
     ledger::Entry,
     observation::{Permission, Remote, Resource},
     role::Role,
-    spec::{Balancer, Network, Spec},
+    spec::{Balancer, Network, Node, Spec},
 };
 
 /// The listener's idle timeout. Octavia's default of 50 s cuts quiet watches and logs.
@@ -52,18 +52,18 @@ impl Client<'_> {
                 json!({
                     "name": name, "description": mark, "tags": [self.tag()], "vip_subnet_id": subnet.id, "provider": balancer.provider,
                     "listeners": [listener(balancer, &name, subnet.address.as_ref()?)], "vip_address": spec.balancer_address,
+                    "flavor_id": balancer.flavor,
                 })
             }
             Role::BalancerAddress | Role::Address(_) => {
                 let port = inputs.values().find_map(|resource| resource.port.as_ref())?;
                 json!({"description": mark, "floating_network_id": spec.external_network, "port_id": port})
             }
-            Role::Port(_) => json!({
-                "name": name, "description": mark, "network_id": id(&Role::Network)?, "fixed_ips": [{"subnet_id": id(&Role::Subnet)?}],
-                "security_groups": [id(&Role::SecurityGroup(node?.tier))?], "binding:vnic_type": node?.bare_metal.then_some("baremetal"),
-                // A cloud without that extension rejects the field, and does not show it either.
-                "port_security_enabled": inputs.get(&Role::Network)?.lacks_port_security.then_some(true),
-            }),
+            Role::Port(_) | Role::ExtraPort(..) => {
+                let mut port = port(spec, role, node?, inputs)?;
+                (port["name"], port["description"]) = (name.into(), mark.into());
+                port
+            }
             Role::BootVolume(_) | Role::DataVolume(_) => {
                 let (volume, image) = (spec.volume(role)?, matches!(role, Role::BootVolume(_)).then_some(&node?.image));
                 json!({
@@ -76,7 +76,9 @@ impl Client<'_> {
                     rest["os:scheduler_hints"] = json!({"group": group});
                 }
                 let mut server = node?.server(id(&Role::BootVolume(node_id.clone())), id(&Role::DataVolume(node_id.clone())));
-                server["networks"] = json!([{"port": id(&Role::Port(node_id.clone()))?}]);
+                let extra = Role::extra_ports(node_id);
+                let ports = [id(&Role::Port(node_id.clone()))?].into_iter().chain(extra.iter().filter_map(id));
+                server["networks"] = ports.map(|port| json!({"port": port})).collect();
                 server["user_data"] = STANDARD.encode(user_data).into();
                 (server["metadata"], server["tags"]) = (metadata, json!([self.tag()]));
                 server
@@ -106,13 +108,32 @@ impl Client<'_> {
     }
 }
 
+fn port(spec: &Spec, role: &Role, node: &Node, inputs: &Inputs) -> Option<Value> {
+    let own_group = inputs.get(&Role::SecurityGroup(node.tier)).map(|group| &group.id);
+    let (groups, vnic_type) = (Vec::from_iter(own_group.into_iter().chain(&node.security_groups)), node.bare_metal.then_some("baremetal"));
+    if let Role::ExtraPort(_, position) = role {
+        let extra = node.extra_ports.get(*position)?;
+        // Without the field, a filtered port gets the project's default group.
+        return Some(json!({
+            "network_id": extra.network, "security_groups": (extra.is_filtered && !groups.is_empty()).then_some(groups),
+            "binding:vnic_type": extra.vnic_type.as_deref().or(vnic_type), "fixed_ips": extra.lacks_subnet.then(|| json!([])),
+        }));
+    }
+    let network = inputs.get(&Role::Network)?;
+    Some(json!({
+        "network_id": network.id, "fixed_ips": [{"subnet_id": inputs.get(&Role::Subnet)?.id}], "binding:vnic_type": vnic_type,
+        "security_groups": spec.port_security.then_some(groups),
+        // Only the network's owner may send this field. A cloud without the extension rejects it, and does not show it either.
+        "port_security_enabled": (network.lacks_port_security == spec.port_security).then_some(spec.port_security),
+    }))
+}
+
 fn listener(balancer: &Balancer, name: &str, subnet: &String) -> Value {
-    // OVN has no allowed_cidrs, but it keeps the client's address, so the masters' security group applies.
-    let is_restricted = !balancer.allowed_cidrs.is_empty() && balancer.provider.as_deref() != Some("ovn");
+    let is_restricted = !balancer.allowed_cidrs.is_empty() && !balancer.is_ovn();
     let allowed = is_restricted.then(|| balancer.allowed_cidrs.iter().chain([subnet]).collect::<BTreeSet<_>>());
     let monitor = balancer.monitor.then(|| json!({"type": "TCP", "delay": 5, "timeout": 5, "max_retries": 5}));
     let pool = without_nulls(json!({"name": name, "protocol": "TCP", "lb_algorithm": balancer.algorithm, "healthmonitor": monitor}));
-    let idle_ms = (balancer.provider.as_deref() != Some("ovn")).then_some(IDLE_MS);
+    let idle_ms = (!balancer.is_ovn()).then_some(IDLE_MS);
     without_nulls(json!({
         "name": name, "protocol": "TCP", "protocol_port": balancer.port, "allowed_cidrs": allowed, "default_pool": pool,
         "timeout_client_data": idle_ms, "timeout_member_data": idle_ms,

@@ -49,6 +49,7 @@ pub(super) fn resource(kind: Kind, json: &Value, tag: &str) -> Option<Resource> 
         servers: attached.chain(list(&json["members"])).chain([&json["device_id"]]).filter_map(text).collect(),
         host: text(&json["hostId"]),
         flavor: text(&json["flavor"]["original_name"]),
+        zone: text(&json["OS-EXT-AZ:availability_zone"]),
         image: text(&json["image"]["id"]).or_else(|| text(&json["volume_image_metadata"]["image_id"])),
         is_locked: json["locked"] == true,
         lacks_port_security: json["port_security_enabled"] == false,

@@ -54,6 +54,10 @@ impl Client<'_> {
             ports.extend(own.map(|port| port.id));
             strays.found.extend(select(Kind::Port, &listed));
         }
+        // Extra ports may be on any network, even on one that only a lost change has named.
+        if strays.found.iter().any(|stray| matches!(stray.kind, Kind::Port | Kind::Server)) {
+            strays.found.extend(select(Kind::Port, &Kind::Port.collection().list(self.session, &[]).await?));
+        }
         for ports in ports.chunks(PORTS_PER_REQUEST) {
             let query = Vec::from_iter(ports.iter().map(|port| ("port_id", port.as_str())));
             strays.found.extend(select(Kind::FloatingIp, &Kind::FloatingIp.collection().list(self.session, &query).await?));

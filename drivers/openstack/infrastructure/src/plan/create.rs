@@ -42,7 +42,10 @@ impl Planner<'_> {
         let mut admitted = self.within_quota(spec, vacant);
         admitted.sort_by_cached_key(|role| priority::is_of_worker(spec, role));
         for role in &admitted {
-            let is_early = self.awaits_server(role) || self.yields_to_masters(spec, role) || self.awaits_placement(spec, role);
+            let is_early = self.awaits_server(role)
+                || self.yields_to_masters(spec, role)
+                || self.awaits_placement(spec, role)
+                || self.awaits_chosen_address(spec, role);
             if !self.has_room(role) || is_early || self.fate_sharing(role).iter().any(|role| self.is_backing_off(role)) {
                 self.wait(role);
             } else if unique.iter().all(|entry| entry.role != *role) {
@@ -69,6 +72,12 @@ impl Planner<'_> {
         is_spread
             && spec.nodes.get(node).is_some_and(|node| node.tier == Tier::Masters && !node.bare_metal)
             && spec.masters().any(is_building)
+    }
+
+    /// Neutron could give the address that the user has chosen for a new load balancer to a node.
+    fn awaits_chosen_address(&self, spec: &Spec, role: &Role) -> bool {
+        let is_requested = self.ledger.live(&Role::Balancer).is_some_and(|balancer| balancer.state == State::Intended);
+        matches!(role, Role::Port(_)) && self.is_starting && spec.balancer_address.is_some() && is_requested
     }
 
     /// A floating IP is not needed before cloud-init has run. Earlier, it would compete with Nova for Neutron, and be lost with a failed

@@ -24,7 +24,9 @@ impl Planner<'_> {
             self.repair_rules(spec, tier);
         }
         self.repair_members(spec, retries);
-        self.repair_address(&Role::BalancerAddress, &Role::Balancer);
+        if !self.is_starting || !spec.wants(&Role::Router) || self.is_routed() {
+            self.repair_address(&Role::BalancerAddress, &Role::Balancer);
+        }
         for node in spec.nodes.keys() {
             self.repair_address(&Role::Address(node.clone()), &Role::Port(node.clone()));
         }

@@ -88,9 +88,7 @@ impl Cloud {
                 "maxTotalVolumes": -1, "totalVolumesUsed": self.resources.list("volumes").len(),
                 "maxTotalVolumeGigabytes": quota, "totalGigabytesUsed": used(self),
             }}})),
-            ("GET", ["os-availability-zone"]) => {
-                looked(json!({"availabilityZoneInfo": [{"zoneName": "nova", "zoneState": {"available": true}}]}))
-            }
+            ("GET", ["os-availability-zone"]) => self.list_zones(),
             _ => return None,
         })
     }
@@ -110,7 +108,7 @@ impl Cloud {
         let volume = json!({
             "name": spec["name"], "size": size, "volume_type": kind, "metadata": spec.get("metadata").unwrap_or(&json!({})),
             "status": "creating", "attachments": [], "created_at": "2026-01-01T00:00:00.000000", PROJECT_KEY: request.project,
-            "volume_image_metadata": {"image_id": spec["imageRef"]},
+            "volume_image_metadata": {"image_id": spec["imageRef"]}, "availability_zone": spec["availability_zone"],
         });
         let volume = self.resources.add("volumes", volume);
         self.schedule(text(&volume, "id"), if self.pace.fails { "error" } else { "available" });

@@ -23,6 +23,12 @@ impl Cloud {
         (0..self.hosts).map(|number| format!("host-{number}")).min_by_key(members)
     }
 
+    /// A zone counts as available while its hosts are enabled, even if they are down (`nova/availability_zones.py`).
+    pub(super) fn list_zones(&self) -> Reply {
+        let zones = self.zones.keys().map(|name| json!({"zoneName": name, "zoneState": {"available": true}}));
+        looked(json!({"availabilityZoneInfo": Value::from_iter(zones)}))
+    }
+
     /// The cores of all servers.
     pub fn used_cores(&self) -> u64 {
         self.resources.list("servers").iter().filter_map(|server| server["flavor"]["vcpus"].as_u64()).sum()

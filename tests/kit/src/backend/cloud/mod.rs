@@ -10,6 +10,7 @@ mod compute;
 mod faults;
 mod hypervisors;
 mod identity;
+mod listeners;
 mod networking;
 mod orchestration;
 mod provisioning;
@@ -84,6 +85,8 @@ pub struct Cloud {
     pub quotas: BTreeMap<&'static str, u64>,
     /// The number of hypervisors.
     pub hosts: usize,
+    /// The zones of Nova and Cinder, each with whether it can build a server.
+    pub zones: BTreeMap<&'static str, bool>,
     /// The ways in which this cloud differs from a plain one.
     pub quirks: BTreeSet<Quirk>,
     /// The address of the next floating IP.
@@ -134,7 +137,7 @@ impl Cloud {
             Service::Nova => self.act_on_host(request).or_else(|| self.own_servers(request)).or_else(|| self.compute(request, &token)),
             Service::Cinder => self.block_storage(request),
             Service::Neutron => self.networking(request),
-            Service::Octavia => self.load_balancing(request),
+            Service::Octavia => self.listeners(request).or_else(|| self.load_balancing(request)),
             Service::Glance | Service::Barbican => None,
         };
         reply.or_else(|| self.resources.execute(request)).unwrap_or_else(|| request.service.error(404, "The resource could not be found."))

@@ -59,6 +59,7 @@ impl Cloud {
         if let Some(refusal) = self.quota_error(Neutron, kind).or_else(|| self.missing(Neutron, 404, &references)) {
             return Some(refusal);
         }
+        let network = self.resources.find("networks", text(&new, "network_id")).cloned().unwrap_or_default();
         let (kind, created) = match kind {
             "subnets"
                 if self.resources.list(kind).iter().any(|old| old["network_id"] == new["network_id"] && old["cidr"] == new["cidr"]) =>
@@ -69,7 +70,14 @@ impl Cloud {
                 new["port_security_enabled"] = false.into();
                 ("network", self.resources.add("networks", new))
             }
-            "ports" if self.quirks.contains(&Quirk::NoPortSecurity) && new["port_security_enabled"] != true => {
+            // The default policy leaves this field to the network's owner (`neutron/conf/policies/port.py`).
+            "ports" if network["shared"] == true && new["port_security_enabled"].is_boolean() => {
+                return Some(Neutron.error(403, "(rule:create_port and rule:create_port:port_security_enabled) is disallowed by policy"));
+            }
+            "ports"
+                if *new.get("port_security_enabled").unwrap_or(&network["port_security_enabled"]) == false
+                    && new["security_groups"][0].is_string() =>
+            {
                 return Some(Neutron.error(400, "Port security must be enabled in order to use security groups."));
             }
             "ports" => ("port", self.add_port(new)),
@@ -98,7 +106,7 @@ impl Cloud {
     /// Creates a port on the subnet in its `fixed_ips`, and returns it.
     pub fn add_port(&mut self, mut port: Value) -> Value {
         let subnet = self.resources.find("subnets", text(&port["fixed_ips"][0], "subnet_id"));
-        port["network_id"] = subnet.map_or(Value::Null, |subnet| subnet["network_id"].clone());
+        port["network_id"] = subnet.unwrap_or(&port)["network_id"].clone();
         let address = port["fixed_ips"][0]["ip_address"].as_str().map_or_else(|| self.next_address(), str::to_owned);
         let has_slaac = self.quirks.contains(&Quirk::Slaac) && port["device_owner"].is_null();
         let slaac = has_slaac.then(|| json!({"subnet_id": "slaac", "ip_address": format!("2001:db8::{:x}", self.next)}));

@@ -33,7 +33,7 @@ impl Cloud {
     }
 
     /// Gives a resource one status now, and another when the action ends. That replaces any action in progress.
-    fn transition(&mut self, kind: &'static str, id: &str, [meanwhile, result]: [&'static str; 2]) -> Reply {
+    pub(super) fn transition(&mut self, kind: &'static str, id: &str, [meanwhile, result]: [&'static str; 2]) -> Reply {
         self.transitions.retain(|(_, _, other, _)| other != id);
         self.transitions.insert((self.pace.now.saturating_add(self.pace.takes), kind, id.to_owned(), result));
         let field = if kind == "servers" { "status" } else { "provisioning_status" };
@@ -56,12 +56,18 @@ impl Cloud {
                 resource["fault"] = json!({"message": NO_HOST});
             }
             if status == DELETED {
-                let (vip, port) = (text(resource, "vip_port_id").to_owned(), text(&resource["networks"][0], "port").to_owned());
+                let (vip, networks) = (text(resource, "vip_port_id").to_owned(), resource["networks"].take());
                 self.resources.all(kind).retain(|resource| resource["id"] != id);
                 self.release("ports", &vip);
                 self.resources.all("ports").retain(|port| port["id"] != vip);
-                self.resources.find_mut("ports", &port).into_iter().for_each(|port| port["device_id"] = "".into());
+                self.bind_ports(&networks, &"".into());
             }
+        }
+    }
+
+    fn bind_ports(&mut self, networks: &Value, server: &Value) {
+        for network in networks.as_array().into_iter().flatten() {
+            self.resources.find_mut("ports", text(network, "port")).into_iter().for_each(|port| port["device_id"] = server.clone());
         }
     }
 
@@ -82,6 +88,7 @@ impl Cloud {
                     "maxServerGroups": unset, "totalServerGroupsUsed": self.used("server_groups"),
                 }}}))
             }
+            ("GET", ["os-availability-zone"]) => self.list_zones(),
             ("GET", ["servers", "detail"]) if request.parameter("name").is_none() => self.resources.execute(request)?,
             ("POST", ["servers"]) if request.header("openstack-api-version") < "compute 2.52" => {
                 Nova.error(400, "Additional properties are not allowed ('tags' was unexpected)")
@@ -124,7 +131,9 @@ impl Cloud {
             return Nova.error(403, "Quota exceeded for cores.");
         }
         let mut new = server.clone();
-        new["hostId"] = self.select_host(group).filter(|_| flavor["no_host"] != true).unwrap_or_default().into();
+        let has_host = flavor["no_host"] != true && self.zones.get(text(server, "availability_zone")) != Some(&false);
+        new["OS-EXT-AZ:availability_zone"] = server["availability_zone"].as_str().unwrap_or("nova").into();
+        new["hostId"] = self.select_host(group).filter(|_| has_host).unwrap_or_default().into();
         new["flavor"] = json!({"original_name": flavor["name"], "vcpus": flavor["vcpus"], "ram": flavor["ram"]});
         (new["group"], new["image"]) = (group.clone(), json!({"id": server["imageRef"]}));
         let reply = self.build("servers", new, "BUILD");
@@ -132,7 +141,7 @@ impl Cloud {
         if let Some(group) = self.resources.find_mut("server_groups", group.as_str().unwrap_or_default()) {
             group["members"] = group["members"].as_array().into_iter().flatten().chain([id]).cloned().collect();
         }
-        self.resources.find_mut("ports", text(&server["networks"][0], "port")).into_iter().for_each(|port| port["device_id"] = id.clone());
+        self.bind_ports(&server["networks"], id);
         for volume in self.resources.all("volumes").iter_mut().filter(|volume| volumes().any(|id| volume["id"] == *id)) {
             (volume["status"], volume["attachments"]) = ("in-use".into(), json!([{"server_id": id}]));
         }
@@ -146,6 +155,9 @@ impl Cloud {
             return Some(
                 self.missing(Octavia, 400, &[("subnets", &new["vip_subnet_id"])]).unwrap_or_else(|| self.create_balancer(new.clone())),
             );
+        }
+        if path == ["lbaas", "flavors"] {
+            return Some(looked(json!({"flavors": self.resources.list("balancer_flavors")})));
         }
         let balancer = self.resources.find_mut("loadbalancers", path.get(2)?).filter(|balancer| balancer["pools"].is_array())?;
         let (id, status) = (path[2], text(balancer, "provisioning_status"));

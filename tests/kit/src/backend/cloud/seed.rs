@@ -28,6 +28,7 @@ impl Default for Cloud {
             retired_flavors: [].into(),
             quotas: [].into(),
             hosts: 8,
+            zones: [("nova", true)].into(),
             quirks: [].into(),
             next_floating_ip: [172, 24, 0, 2].into(),
             transitions: [].into(),

@@ -1,0 +1,35 @@
+//! Checks the resources that labels name.
+
+use labels::{Label, Labels};
+use model::driver::{Setting, Subject};
+
+use super::reference::Reference;
+use crate::{error::Error, rest::call::Call};
+
+fn references(labels: &Labels, has_effect: impl Fn(&Label) -> bool) -> Vec<Reference<'_>> {
+    let list = |label: Label| label.list(labels).ok().filter(|_| has_effect(&label)).into_iter().flatten();
+    let one = |label: Label| label.given(labels).filter(|_| has_effect(&label));
+    let mut all =
+        Vec::from_iter(list(labels::AVAILABILITY_ZONES).chain(list(labels::CONTROL_PLANE_AVAILABILITY_ZONES)).map(Reference::Zone));
+    all.extend(list(labels::extra_networks(labels)).map(Reference::ExtraNetwork));
+    all.extend(list(labels::EXTRA_SECURITY_GROUPS).map(Reference::SecurityGroup));
+    all.extend(one(labels::API_SERVER_FLOATING_IP).map(Reference::FreeFloatingIp));
+    all.extend(one(labels::MASTER_LB_FLAVOR).map(Reference::BalancerFlavor));
+    all
+}
+
+/// Checks the resources that the labels `new` name and `old` do not. `setting` tells whether they are a cluster's or a group's.
+///
+/// # Errors
+/// 400 if one does not exist.
+pub(crate) async fn in_labels(
+    call: &Call<'_>,
+    (driver, subject): (&str, Subject<'_>),
+    setting: fn(&'static str) -> Setting<'static>,
+    (old, new): (&Labels, &Labels),
+) -> Result<(), Error> {
+    let Some(lookups) = &call.app.settings.lookups else { return Ok(()) };
+    let [known, mut added] = [old, new].map(|labels| references(labels, |label| labels::honours(driver, subject, setting(label.name))));
+    added.retain(|reference| !known.contains(reference));
+    Box::pin(lookups.resolve(call.requester(), &added)).await.map(drop)
+}
