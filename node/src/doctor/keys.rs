@@ -9,8 +9,9 @@ use crate::{
 
 const CHECK: &str = "secrets";
 
-/// Checks the keys that the member would load. `active_key` names the one that its data needs, if any.
-pub(super) async fn check(config: &Config, active_key: &str) -> Finding {
+/// Checks the keys that the member would load. `active_key` names the one that its data needs; it is empty if there is
+/// none, and `None` if that is unknown.
+pub(super) async fn check(config: &Config, active_key: Option<&str>) -> Finding {
     match BarbicanKeys::from_config(config) {
         Ok(Some(store)) => in_barbican(config, &store, active_key).await,
         Ok(None) => in_file(config, active_key),
@@ -29,17 +30,17 @@ pub(super) async fn store(config: &Config) -> Option<Finding> {
     })
 }
 
-async fn in_barbican(config: &Config, store: &BarbicanKeys, active_key: &str) -> Finding {
+async fn in_barbican(config: &Config, store: &BarbicanKeys, active_key: Option<&str>) -> Finding {
     let keyring = match store.keys().await {
         Ok(keyring) => keyring,
         Err(error) => return Finding::fail(CHECK, error.problem, error.fix),
     };
-    if let Err(error) = encryption::require_key(Some(&keyring), active_key) {
+    if let Err(error) = encryption::require_key(Some(&keyring), active_key.unwrap_or_default()) {
         return Finding::fail(CHECK, error, "upload that key with `jeroboam secrets store FILE`");
     }
     let found = format!("Barbican holds {}", keyring.names().join(" and "));
     match encryption::default_file(config) {
-        None => Finding::good(CHECK, found),
+        None => compared(found, active_key),
         Some(file) => {
             let file = file.display();
             Finding::note(CHECK, format!("{found}, and {file} is unused"), format!("delete {file}, so that no key is stored on this host"))
@@ -47,7 +48,7 @@ async fn in_barbican(config: &Config, store: &BarbicanKeys, active_key: &str) ->
     }
 }
 
-fn in_file(config: &Config, active_key: &str) -> Finding {
+fn in_file(config: &Config, active_key: Option<&str>) -> Finding {
     let Some(file) = encryption::file(config) else {
         let found = "there is no master key: clusters created through this member have no CA";
         return Finding::fail(
@@ -56,7 +57,9 @@ fn in_file(config: &Config, active_key: &str) -> Finding {
             "set secrets.key_file to the other members' key, and restart; if none has one, jeroboam pki key FILE creates one",
         );
     };
-    let keyring = match encryption::read(&file).and_then(|keyring| encryption::require_key(Some(&keyring), active_key).map(|()| keyring)) {
+    let keyring = match encryption::read(&file)
+        .and_then(|keyring| encryption::require_key(Some(&keyring), active_key.unwrap_or_default()).map(|()| keyring))
+    {
         Ok(keyring) => keyring,
         Err(error) => return Finding::fail(CHECK, error, "copy the key file from another member"),
     };
@@ -67,5 +70,12 @@ fn in_file(config: &Config, active_key: &str) -> Finding {
             format!("chmod 600 {}", file.display()),
         );
     }
-    Finding::good(CHECK, format!("{} holds {}", file.display(), keyring.names().join(" and ")))
+    compared(format!("{} holds {}", file.display(), keyring.names().join(" and ")), active_key)
+}
+
+fn compared(found: String, active_key: Option<&str>) -> Finding {
+    match active_key {
+        Some(_) => Finding::good(CHECK, found),
+        None => Finding::note(CHECK, format!("{found}, which was not compared with the active key"), "repeat this once there is a quorum"),
+    }
 }

@@ -109,6 +109,7 @@ fn a_member_that_cannot_decrypt_owns_nothing_until_it_has_the_key() {
     drop(running);
     rotation.tenant.members[0].kill();
     wait_until("a member without a leader claims nothing", || joined.alarm("master_key").is_none());
+    assert!(String::from_utf8_lossy(&joined.ask(&["doctor"]).stdout).contains("not compared with the active key"));
 }
 
 #[test]
