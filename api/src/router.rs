@@ -70,21 +70,21 @@ fn responses_of<R: Replies, F: Future<Output = Result<R, Error>>>(_: impl Fn(&'s
 
 const NONE: &[&str] = &[];
 /// Parameters of classic lists. `<resource>_uuid` is accepted and ignored, as in Magnum.
-const BAYMODELS: &[&str] = &["limit", "marker", "sort_dir", "sort_key", "baymodel_uuid"];
-const BAYS: &[&str] = &["limit", "marker", "sort_dir", "sort_key", "bay_uuid"];
-const CONTAINERS: &[&str] = &["limit", "marker", "sort_dir", "sort_key", "container_uuid", "bay_ident"];
-const KEY_PAIRS: &[&str] = &["limit", "marker", "sort_dir", "sort_key", "x509keypair_uuid"];
-const PODS: &[&str] = &["limit", "marker", "sort_dir", "sort_key", "pod_uuid", "bay_ident"];
-const SERVICES: &[&str] = &["limit", "marker", "sort_dir", "sort_key", "service_uuid", "bay_ident"];
-const RCS: &[&str] = &["limit", "marker", "sort_dir", "sort_key", "rc_uuid", "bay_ident"];
+const BAYMODELS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "baymodel_uuid"];
+const BAYS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "bay_uuid"];
+const CONTAINERS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "container_uuid", "bay_ident"];
+const KEY_PAIRS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "x509keypair_uuid"];
+const PODS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "pod_uuid", "bay_ident"];
+const SERVICES: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "service_uuid", "bay_ident"];
+const RCS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "rc_uuid", "bay_ident"];
 /// Selects the bay of a single workload.
 const BAY: &[&str] = &["bay_ident"];
-const NODES: &[&str] = &["limit", "marker", "sort_dir", "sort_key", "node_uuid"];
-const CLUSTERS: &[&str] = &["limit", "marker", "name", "sort_dir", "sort_key", "status"];
+const NODES: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "node_uuid"];
+const CLUSTERS: &[&str] = &["limit", "marker", "position", "name", "sort_dir", "sort_key", "status"];
 const BULK_DELETE: &[&str] = &["cluster_template_id", "limit", "name", "status"];
 const EVENTS: &[&str] = &["after", "limit", "since", "type", "until"];
-const QUOTAS: &[&str] = &["all_tenants", "limit", "marker", "sort_dir", "sort_key"];
-const GROUPS: &[&str] = &["limit", "marker", "role", "sort_dir", "sort_key"];
+const QUOTAS: &[&str] = &["all_tenants", "limit", "marker", "position", "sort_dir", "sort_key"];
+const GROUPS: &[&str] = &["limit", "marker", "position", "role", "sort_dir", "sort_key"];
 const PAGE: &[&str] = crate::rest::page::PARAMETERS;
 
 /// Every route of the API.

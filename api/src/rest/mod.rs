@@ -15,6 +15,7 @@ pub(crate) mod listing;
 pub(crate) mod memory;
 pub(crate) mod page;
 pub(crate) mod patch;
+mod position;
 pub(crate) mod query;
 pub(crate) mod reply;
 pub(crate) mod request;

@@ -20,13 +20,17 @@ use crate::{
         decode::scalar,
         listing::{self, Listed, Listing},
         memory::{Charge, estimate},
+        position::{self, Position},
         reply::Reply,
         scan::{PageLock, Scanner},
     },
 };
 
 /// The query parameters of every list.
-pub(crate) const PARAMETERS: &[&str] = &["limit", "marker", "sort_dir", "sort_key"];
+pub(crate) const PARAMETERS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key"];
+
+/// The cluster version from which all members know the parameter `position`.
+const POSITIONS_SINCE: u32 = 18;
 
 /// Rows read at once.
 const BATCH_SIZE: usize = 128;
@@ -94,7 +98,9 @@ pub(crate) trait Row: Clone {
 #[derive(Clone, Debug)]
 pub(crate) struct Pager {
     pub(crate) limit: usize,
+    /// The row that the handler must look up, unless the request has its `position`.
     pub(crate) marker: Option<Uuid>,
+    position: Option<Position>,
     sort_key: String,
     descending: bool,
     /// Whether the page ended early because of its size.
@@ -126,7 +132,19 @@ impl Pager {
             Some("desc") => true,
             Some(_) => return Err(Error::invalid("sort_dir must be asc or desc")),
         };
-        Ok(Self { limit, marker, sort_key, descending, cut: false, _lock: None, scanner: call.scanner(), memory: Arc::clone(&call.memory) })
+        let position = call.query.get("position").map_or(Ok(None), |text| position::parse(text, call.query.get("marker"), &sort_key))?;
+        let marker = marker.filter(|_| position.is_none());
+        Ok(Self {
+            limit,
+            marker,
+            position,
+            sort_key,
+            descending,
+            cut: false,
+            _lock: None,
+            scanner: call.scanner(),
+            memory: Arc::clone(&call.memory),
+        })
     }
 
     /// A project that already holds large pages needs room for a whole page before any row is read. Otherwise each of its refusals would
@@ -144,6 +162,15 @@ impl Pager {
         // The room is checked in the first step, because other lists of the project may take it while this one waits for its turn.
         let step = || if std::mem::take(&mut is_first) { self.require_room().and_then(|()| step()) } else { step() };
         self.scanner.run_weighted(|| self.is_large() || self.memory.holder_exceeds(PAGE_BYTES_MAX), step).await
+    }
+
+    fn position_of(&self, row: &impl Row) -> Position {
+        (row.column(&self.sort_key).unwrap_or(Key::None), row.serial())
+    }
+
+    /// The position after which the page starts.
+    fn start(&self, marker: Option<&impl Row>) -> Option<Position> {
+        marker.map(|row| self.position_of(row)).or_else(|| self.position.clone())
     }
 
     fn is_large(&self) -> bool {
@@ -194,7 +221,7 @@ impl Pager {
             return self.sort(marker, keep, fetch).await;
         }
         let descending = self.descending;
-        self.gather(marker, keep, |last, limit| fetch(&lookup::Page { after: last.map(Row::serial), limit, descending })).await
+        self.gather(marker, keep, |last, limit| fetch(&lookup::Page { after: last.map(|(_, serial)| *serial), limit, descending })).await
     }
 
     /// Like [`select`](Self::select), for rows with a name index, which `by_name` reads.
@@ -225,32 +252,29 @@ impl Pager {
             return self.select_where(marker, keep, fetch).await;
         }
         let descending = self.descending;
-        let next = |last: Option<&R>, limit| {
-            let name = match last.and_then(|row| row.column(NAME)) {
-                Some(Key::Text(name)) => name,
-                _ => String::new(),
-            };
-            let after = last.map(|row| (name.as_str(), row.serial()));
+        let next = |last: Option<&Position>, limit| {
+            let after = last.map(|(name, serial)| (if let Key::Text(name) = name { name.as_str() } else { "" }, *serial));
             by_name(&lookup::Page { after, limit, descending })
         };
         self.gather(marker, keep, next).await
     }
 
-    /// Reads a page in an indexed order. `next` returns a number of rows after the given one.
+    /// Reads a page in an indexed order. `next` returns a number of rows after the given position.
     async fn gather<R: Row + Message>(
         &mut self,
         marker: Option<&R>,
         keep: impl Fn(&R) -> bool,
-        next: impl Fn(Option<&R>, usize) -> Result<Vec<R>, Fault>,
+        next: impl Fn(Option<&Position>, usize) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
         let (mut rows, mut bytes, mut last_read, mut filtered) = (Vec::new(), 0, None, false);
+        let start = self.start(marker);
         let step = || {
             let (had, missing) = (rows.len(), self.limit - rows.len());
             let size = if last_read.is_none() { FIRST_BATCH_SIZE } else { BATCH_SIZE };
             let wanted = if filtered { size } else { size.min(missing) };
-            let mut batch = next(last_read.as_ref().or(marker), wanted)?;
+            let mut batch = next(last_read.as_ref().or(start.as_ref()), wanted)?;
             let more = batch.len() == wanted;
-            last_read = batch.last().filter(|_| more).cloned();
+            last_read = batch.last().filter(|_| more).map(|row| self.position_of(row));
             self.charge_passed(batch.extract_if(.., |row| !keep(row)).map(|row| row.encoded_len()).sum())?;
             filtered |= batch.len() < wanted;
             batch.truncate(missing);
@@ -276,9 +300,8 @@ impl Pager {
         keep: impl Fn(&R) -> bool,
         fetch: impl Fn(&lookup::Page) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
-        let position = |row: &R| (row.column(&self.sort_key).unwrap_or(Key::None), row.serial());
         let behind = |one: &(Key, u64), other: &(Key, u64)| if self.descending { one < other } else { one > other };
-        let after = marker.map(position);
+        let after = self.start(marker);
         let mut kept = PageBuffer { rows: BTreeMap::new(), bytes: 0, end: None };
         let mut page = lookup::Page::first(FIRST_BATCH_SIZE);
         let step = || {
@@ -287,7 +310,7 @@ impl Pager {
             (page.after, page.limit) = (rows.last().map(Row::serial), BATCH_SIZE);
             self.charge_passed(rows.iter().map(R::encoded_len).sum())?;
             for row in rows.into_iter().filter(&keep) {
-                let position = position(&row);
+                let position = self.position_of(&row);
                 if after.as_ref().is_none_or(|after| behind(&position, after)) && kept.end.as_ref().is_none_or(|end| behind(end, &position))
                 {
                     kept.add(position, row, self.limit, self.descending);
@@ -309,15 +332,22 @@ impl Pager {
         rows: &'r [R],
         render: impl Fn(&'r R) -> T,
     ) -> Result<Reply<Listing<T>>, Error> {
-        self.process(|| listing::reply(rows.iter().map(&render), self.next(call, rows))).await?
+        let next = self.next(call, rows).await;
+        self.process(|| listing::reply(rows.iter().map(&render), next)).await?
     }
 
     /// Returns the link to the next page, if and only if this page is full.
-    fn next<R: Row>(&self, call: &Call<'_>, rows: &[R]) -> Option<String> {
+    async fn next<R: Row>(&self, call: &Call<'_>, rows: &[R]) -> Option<String> {
         let last = rows.last().filter(|_| self.cut || rows.len() == self.limit)?;
         let direction = if self.descending { "desc" } else { "asc" };
+        // The link may reach a member of an earlier release, which refuses the parameter. This read must not raise the page's index.
+        let reading = call.app.handle.read(raft::Consistency::Stale, call.deadline).await;
+        let is_known =
+            reading.is_ok_and(|reading| model::meta::cluster_version(&*reading.view).is_ok_and(|version| version >= POSITIONS_SINCE));
+        let position = position::format(&last.marker(), &self.sort_key, &self.position_of(last)).filter(|_| is_known);
+        let position = position.map(|position| format!("position={}&", encoded(&position))).unwrap_or_default();
         let mut next = format!(
-            "{}{}?sort_key={}&sort_dir={direction}&limit={}&marker={}",
+            "{}{}?{position}sort_key={}&sort_dir={direction}&limit={}&marker={}",
             call.base,
             call.address(),
             encoded(&self.sort_key),

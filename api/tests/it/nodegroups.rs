@@ -86,7 +86,10 @@ async fn groups_are_filtered_by_role_and_paged() {
     assert_eq!(names(&get(&server, &format!("{GROUPS}?role=gpu&sort_key=name")).await.json()), ["a", "b"]);
     let first = get(&server, &format!("{GROUPS}?role=gpu&limit=1")).await.json();
     let next = first["next"].as_str().unwrap();
-    assert!(next.contains("role=gpu") && next.contains("/nodegroups?sort_key=id&sort_dir=asc&limit=1&marker="), "{next}");
+    assert!(
+        next.contains("role=gpu") && next.contains("/nodegroups?position=") && next.contains("&sort_key=id&sort_dir=asc&limit=1&marker="),
+        "{next}"
+    );
     let rest = get(&server, next.split_once("9511").unwrap().1).await.is(200).json();
     assert_eq!((names(&first), names(&rest)), (vec!["b".to_owned()], vec!["a".to_owned()]));
 }

@@ -201,3 +201,28 @@ async fn wait_for_a_future_index_ends_at_the_request_timeout() {
     let answer = server.get("/v1/baymodels").header("jeroboam-min-index", "1000000000").send().await.is(503);
     assert!(answer.header("retry-after").is_some());
 }
+
+#[tokio::test]
+async fn the_next_page_is_the_same_after_its_marker_has_changed_or_gone() {
+    for order in ["id", "name", "image_id"] {
+        let server = Server::start().await;
+        for name in ["a", "b", "c", "d"] {
+            let template = serde_json::json!({"name": name, "coe": "swarm", "image_id": format!("{name}. &é")});
+            server.post("/v1/clustertemplates", &template.to_string()).send().await.is(201);
+        }
+        let first = server.get(&format!("/v1/clustertemplates?limit=2&sort_key={order}")).send().await.json();
+        let next = format!("/v1/{}", first["next"].as_str().unwrap().split_once("/v1/").unwrap().1);
+        let names = async |path: &str| {
+            let page = server.get(path).send().await.is(200).json();
+            String::from_iter(page["clustertemplates"].as_array().unwrap().iter().filter_map(|row| row["name"].as_str()))
+        };
+        let [a, b] = [0, 1].map(|row| format!("marker={}", first["clustertemplates"][row]["uuid"].as_str().unwrap()));
+        assert_eq!(names(&next.replace(&b, &a)).await, "bc", "a client's own marker decides");
+        let patch = r#"[{"op": "replace", "path": "/name", "value": "z"}, {"op": "replace", "path": "/image_id", "value": "z"}]"#;
+        server.patch("/v1/clustertemplates/b", patch).send().await.is(200);
+        assert_eq!(names(&next).await, "cd", "{order}");
+        server.ask("DELETE", "/v1/clustertemplates/z").send().await.is(204);
+        assert_eq!(names(&next).await, "cd", "{order}");
+        server.get("/v1/clustertemplates?position=x").send().await.is(400);
+    }
+}
