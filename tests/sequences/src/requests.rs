@@ -34,7 +34,7 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
         Shape::Three => {}
         Shape::Zoned => {
             let access =
-                [("master_lb_allowed_cidrs", "192.0.2.0/24"), ("api_server_floating_ip", USER_ADDRESS), ("master_lb_flavor", "pair")];
+                [("master_lb_allowed_cidrs", "198.18.0.0/24"), ("api_server_floating_ip", USER_ADDRESS), ("master_lb_flavor", "pair")];
             for (name, value) in [("availability_zones", "a b c"), ("extra_network_names", "storage")].into_iter().chain(access) {
                 cluster["labels"][name] = value.into();
             }
@@ -109,7 +109,7 @@ pub(crate) async fn start_fleet(member: &Member, cluster: &Value, choice: usize)
 pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice: usize) -> Result<Option<Request>> {
     let other_flavor = |field: &str| FLAVORS.iter().map(|(name, _)| *name).filter(|name| cluster[field] != *name).nth(choice % 2);
     let label = |choices: [(&str, &str); 6]| patch(&format!("/labels/{}", choices[choice % 6].0), choices[choice % 6].1);
-    let ranges = ["198.51.100.0/24", "192.0.2.0/24,203.0.113.0/24", ""][choice % 3];
+    let ranges = ["198.51.100.0/24", "198.18.0.0/24,203.0.113.0/24", ""][choice % 3];
     Ok(Some(match action {
         Action::WorkerPorts => label([
             ("extra_network_names", "storage public"),

@@ -46,7 +46,7 @@ impl Site {
     pub(crate) fn admits_other_than(&self, port: u16, label: &str) -> bool {
         let rules = self.cloud.resources.list("security_groups").iter().flat_map(|group| items(&group["security_group_rules"]));
         let ranges = Vec::from_iter(rules.filter(|rule| rule["port_range_min"] == port).map(|rule| text(&rule["remote_ip_prefix"])));
-        ["192.0.2.0/24", "198.51.100.0/24", "203.0.113.0/24"].iter().any(|range| ranges.contains(range) != label.contains(range))
+        ["198.18.0.0/24", "198.51.100.0/24", "203.0.113.0/24"].iter().any(|range| ranges.contains(range) != label.contains(range))
     }
 
     /// Whether nodes reach the members.
