@@ -451,8 +451,17 @@ mod tests {
         loop {
             let scanner = Scanner::new(Default::default(), "", tokio::time::Instant::now() + std::time::Duration::from_secs(60));
             let memory = Arc::new(Charge::new(&Arc::new(Budget::new(1 << 30)), Holder::Project(1)));
-            let mut pager =
-                Pager { limit, marker: None, sort_key: sort_key.to_owned(), descending, cut: false, _lock: None, scanner, memory };
+            let mut pager = Pager {
+                limit,
+                marker: None,
+                position: None,
+                sort_key: sort_key.to_owned(),
+                descending,
+                cut: false,
+                _lock: None,
+                scanner,
+                memory,
+            };
             let mut named = pager.clone();
             let fetch = |page: &lookup::Page| fetch(all.to_vec(), page);
             let rows = runtime.block_on(pager.select_where(marker.as_ref(), keep, fetch)).unwrap();
