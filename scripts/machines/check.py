@@ -16,11 +16,16 @@ from typing import Any
 import openstack
 
 RUN = Path(os.environ["TEST_CLOUD_HOME"]) / "run"
+OVN = os.environ["TEST_CLOUD_NETWORK"] == "ovn"
+ZONES = os.environ["TEST_CLOUD_ZONES"] == "1"
+REACH_OUTSIDE = f"curl -sfo /dev/null -m 5 {os.environ['TEST_CLOUD_FILES_URL']}"
 # Each server answers on port 80 with its name, also after a restart.
 USER_DATA = """#cloud-config
 bootcmd: [[systemd-run, --no-block, busybox, nc, -ll, -p, "80", -e, hostname]]
 runcmd: [touch /booted]
 """
+# As large as a node's, so that it takes many packets.
+USER_DATA += "#" * 20_000
 
 
 def shell(server: Any, script: str) -> str | None:
@@ -71,8 +76,9 @@ class Tenant:
     def allow(self, **rule: Any) -> Any:
         return self.neutron.create_security_group_rule(security_group_id=self.group.id, direction="ingress", **rule)
 
-    def port(self, address: str) -> Any:
-        port = self.neutron.create_port(network_id=self.network.id, fixed_ips=[{"ip_address": address}], security_group_ids=[self.group.id])
+    def port(self, address: str, network: Any = None) -> Any:
+        network_id = (network or self.network).id
+        port = self.neutron.create_port(network_id=network_id, fixed_ips=[{"ip_address": address}], security_group_ids=[self.group.id])
         self.later(self.neutron.delete_port, port)
         return port
 
@@ -107,7 +113,8 @@ def check_identity(demo: Tenant, server: Any) -> None:
     demo.nova.set_server_metadata(server, colour="green")
     script = "curl -sf http://169.254.169.254/openstack/latest/meta_data.json | grep -o green"
     expect("changed metadata is served", "green", lambda: shell(server, script))
-    expect("SNAT reaches the outside address", "", lambda: shell(server, f"curl -sfo /dev/null {os.environ['TEST_CLOUD_FILES_URL']}"))
+    expect("SNAT reaches the outside address", "", lambda: shell(server, REACH_OUTSIDE))
+    expect("other addresses are refused at once", "7", lambda: shell(server, "curl -s -m 3 http://192.0.2.1 || echo $?"))
     expect("the cloud has no default route", b"", lambda: subprocess.check_output(["ip", "route", "show", "default"]))
 
 
@@ -145,20 +152,29 @@ def check_balancer(demo: Tenant, one: Any, two: Any) -> None:
         return result
 
     listener = change(octavia.create_listener, load_balancer_id=balancer.id, protocol="TCP", protocol_port=80)
-    pool = change(octavia.create_pool, listener_id=listener.id, protocol="TCP", lb_algorithm="ROUND_ROBIN")
+    pool = change(octavia.create_pool, listener_id=listener.id, protocol="TCP", lb_algorithm="SOURCE_IP_PORT" if OVN else "ROUND_ROBIN")
     change(octavia.create_health_monitor, pool_id=pool.id, type="TCP", delay=1, timeout=1, max_retries=1)
     for address in ("10.0.0.11", "10.0.0.12"):
-        change(octavia.create_member, pool, address=address, protocol_port=80)
+        change(octavia.create_member, pool, address=address, protocol_port=80, subnet_id=demo.subnet.id if OVN else None)
     floating = demo.floating_ip(balancer.vip_port_id)
+    if OVN:
+        expect("a member's group applies to the client's own address", {None, "two"}, lambda: {ask(floating) for _ in range(6)})
+        demo.allow(protocol="tcp", remote_ip_prefix="203.0.113.0/24")
     expect("the balancer uses both members", {"one", "two"}, lambda: {ask(floating) for _ in range(4)})
     expect("a member reaches its own VIP", {"one", "two"}, lambda: {ask(balancer.vip_address, one) for _ in range(4)})
+    expect("and its floating IP", {"one", "two"}, lambda: {ask(floating, one) for _ in range(4)})
     boot_id = shell(two, "cat /proc/sys/kernel/random/boot_id")
     demo.nova.stop_server(two)
     demo.settle(two, "SHUTOFF")
-    expect("a stopped member gets no traffic", {"one"}, lambda: {ask(floating) for _ in range(4)})
+    expect("a stopped member gets no traffic", {"one"}, lambda: {ask(floating) for _ in range(16)})
+    if OVN:
+        expect("the monitor reports it", {"ONLINE", "ERROR"}, lambda: {member.operating_status for member in octavia.members(pool)})
     demo.nova.start_server(two)
     expect("a started one does", {"one", "two"}, lambda: {ask(floating) for _ in range(4)})
     expect("and has a new boot id", True, lambda: shell(two, "cat /proc/sys/kernel/random/boot_id") not in (boot_id, None))
+    if OVN:
+        # Its provider has no allowed_cidrs.
+        return
     change(octavia.update_listener, listener, allowed_cidrs=["10.0.0.0/24"])
     expect("allowed_cidrs keeps others out", None, lambda: ask(floating))
     expect("and lets its range in", True, lambda: ask(balancer.vip_address, one) is not None)
@@ -185,6 +201,38 @@ def check_volume(demo: Tenant, one: Any, two: Any) -> None:
     expect("a rebuild wipes the root disk and keeps the volume", "kept", lambda: shell(one, script))
 
 
+def check_config_drive(tenant: Tenant) -> None:
+    server = tenant.boot("with-drive", tenant.port("10.0.0.14"), config_drive=True)
+    expect("cloud-init reads the config drive", "configdrive", lambda: shell(server, "cloud-id"))
+    expect("and not the metadata service", "0", lambda: shell(server, "grep -c http://169.254 /var/log/cloud-init.log || true"))
+
+
+def check_provider_network(tenant: Tenant) -> None:
+    address = "198.51.100.250"
+    server = tenant.boot("on-provider", tenant.port(address, tenant.neutron.find_network("provider")), config_drive=True)
+    script = f"grep -o {address} /config-drive/openstack/latest/network_data.json"
+    expect("without DHCP the drive has the address", address, lambda: shell(server, script))
+    expect("and there is no metadata service", None, lambda: shell(server, "curl -s -m 5 http://169.254.169.254"))
+    expect("the provider network reaches the outside address", "", lambda: shell(server, REACH_OUTSIDE))
+    expect("and the APIs", "", lambda: shell(server, f"curl -sfo /dev/null -m 5 {tenant.cloud.auth['auth_url']}"))
+    expect("its security groups apply", None, lambda: ask(address))
+    tenant.allow(protocol="tcp", remote_ip_prefix="203.0.113.1/32")
+    expect("the members' address reaches it", "on-provider", lambda: ask(address))
+
+
+def check_zones(tenant: Tenant, unzoned: list[Any]) -> None:
+    nova = openstack.connect(cloud="admin").compute
+
+    def hosts(servers: list[Any]) -> list[str]:
+        return [nova.get_server(server.id).compute_host for server in servers]
+
+    expect("servers that name no zone stay in nova", set(), lambda: set(hosts(unzoned)) - {"tests", "second"})
+    addresses = {"zone-b": "10.0.0.21", "zone-c": "10.0.0.22"}
+    zoned = [tenant.boot(zone, tenant.port(address), availability_zone=zone) for zone, address in addresses.items()]
+    expect("the other zones have their own hosts", ["host-b", "host-c"], lambda: hosts(zoned))
+    expect("a network spans zones", "zone-c", lambda: ask(addresses["zone-c"], zoned[0]))
+
+
 def main() -> None:
     before = {*Path("/run/netns").iterdir(), *(RUN / "volumes").iterdir()}
     with ExitStack() as cleanup:
@@ -204,6 +252,12 @@ def main() -> None:
             stranger = other.boot("from-volume", other.port("10.0.0.13"), block_device_mapping=[root])
             expect("another tenant with the same addresses is apart", None, lambda: ask("10.0.0.12", stranger))
             expect("but reaches an open floating IP", "two", lambda: ask(floating, stranger))
+            check_config_drive(other)
+            if ZONES:
+                check_zones(other, [one, two, stranger])
+        if OVN:
+            with ExitStack() as other_cleanup:
+                check_provider_network(Tenant("other", other_cleanup))
 
         check_balancer(demo, one, two)
         check_volume(demo, one, two)

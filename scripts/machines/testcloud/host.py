@@ -2,6 +2,8 @@
 
 import os
 import subprocess
+import time
+from collections.abc import Callable
 from pathlib import Path
 
 HOME = Path(os.environ["TEST_CLOUD_HOME"])
@@ -10,6 +12,8 @@ RUN = HOME / "run"
 VOLUMES = RUN / "volumes"
 NAMESPACES = Path("/run/netns")
 METADATA_ADDRESS = "169.254.169.254"
+OUTSIDE = os.environ["JEROBOAM_OPENSTACK_CATALOG_HOST"]
+OVN = os.environ.get("TEST_CLOUD_NETWORK") == "ovn"
 
 
 class CommandError(Exception):
@@ -26,6 +30,15 @@ def run(*command: object, namespace: str | None = None, text: str = "", check: b
     if check and result.returncode:
         raise CommandError(f"{' '.join(words)}: {result.stderr.strip()}")
     return result.stdout
+
+
+def wait(seconds: float, done: Callable[[], bool], pause: float = 0.2) -> bool:
+    end = time.monotonic() + seconds
+    while not done():
+        if time.monotonic() > end:
+            return False
+        time.sleep(pause)
+    return True
 
 
 def ip(namespace: str | None, *lines: str) -> None:

@@ -6,13 +6,26 @@ import shutil
 import stat
 import subprocess
 import sys
-import time
-from collections.abc import Callable
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from . import disk
-from .host import METADATA_ADDRESS, RUN, VOLUMES, CommandError, add_namespace, ip, links, remove_namespace, run, tap_name
+from . import config_drive, disk, switch
+from .host import (
+    METADATA_ADDRESS,
+    NAMESPACES,
+    OVN,
+    RUN,
+    VOLUMES,
+    CommandError,
+    add_namespace,
+    ip,
+    links,
+    remove_namespace,
+    run,
+    tap_name,
+    wait,
+)
 
 SERVERS = RUN / "servers"
 RUNC = ["runc", "--root", str(RUN / "runc")]
@@ -30,15 +43,6 @@ MOUNTS = [
 ]
 # SIGRTMIN+4 tells systemd to power off.
 POWER_OFF = "38"
-
-
-def wait(seconds: float, done: Callable[[], bool]) -> bool:
-    end = time.monotonic() + seconds
-    while not done():
-        if time.monotonic() > end:
-            return False
-        time.sleep(0.2)
-    return True
 
 
 class Machine:
@@ -59,17 +63,20 @@ class Machine:
         new.write_text(json.dumps(self.state))
         new.replace(self.file)
 
-    def create(self, name: str, image: str, boot_volume: str | None) -> None:
+    def create(self, name: str, image: str, boot_volume: str | None, drive: Mapping[str, str | bytes]) -> None:
         self.root.mkdir(parents=True, exist_ok=True)
         root_disk = VOLUMES / f"{boot_volume}.root" if boot_volume else self.directory / "disk"
         self.state = {"name": name, "disk": str(root_disk), "ports": {}, "volumes": {}}
         self.save()
         disk.create(root_disk, image)
+        if drive:
+            config_drive.write(self.directory, drive)
         (self.directory / "config.json").write_text(json.dumps(self.runtime_spec()))
 
     def runtime_spec(self) -> dict[str, Any]:
         capabilities = [f"CAP_{name}" for name in CAPABILITIES.split()]
         namespaces = [{"type": kind} for kind in ("pid", "mount", "ipc", "uts", "cgroup")]
+        mounts = [{"destination": path, "type": kind, "source": kind, "options": options.split()} for path, kind, options in MOUNTS]
         return {
             "ociVersion": "1.0.2",
             "root": {"path": "root"},
@@ -87,7 +94,7 @@ class Machine:
                 ],
                 "capabilities": dict.fromkeys(["bounding", "effective", "permitted"], capabilities),
             },
-            "mounts": [{"destination": path, "type": kind, "source": kind, "options": options.split()} for path, kind, options in MOUNTS],
+            "mounts": mounts + config_drive.mounts(self.directory),
             "linux": {
                 "cgroupsPath": f"test-cloud-{self.uuid}",
                 "resources": {"devices": [{"allow": True, "access": "rwm"}]},
@@ -123,6 +130,10 @@ class Machine:
         run(*RUNC, "delete", "--force", self.uuid)
         for volume_id in self.state.get("volumes", ()):
             release_loop_devices(volume_id)
+        # The ports of a server that was already off may be another's by now.
+        if OVN and (NAMESPACES / self.namespace).exists():
+            for port_id in self.state.get("ports", ()):
+                switch.unplug(port_id)
         remove_namespace(self.namespace)
         disk.unmount(self.root)
 
@@ -144,6 +155,8 @@ class Machine:
         if port:
             self.save()
             if self.pid():
+                if OVN:
+                    switch.unplug(port_id)
                 ip(self.namespace, f"link delete {port['device']}")
 
     def plug(self, port_id: str) -> None:
@@ -151,15 +164,18 @@ class Machine:
         port, tap = self.state["ports"][port_id], tap_name(port_id)
         device = port["device"]
         ip(None, f"link add {tap} type veth peer name {device} address {port['mac']} mtu {port['mtu']} netns {self.namespace}")
+        if OVN:
+            switch.plug(port_id, self.namespace, device)
         # The agent takes the link once the port's security groups are in force.
-        if not wait(120, lambda: tap not in links(None)):
+        elif not wait(120, lambda: tap not in links(None)):
             raise CommandError(f"the network agent did not plug port {port_id}")
         # An address may have been another server's a moment ago.
         run("sysctl", "-q", f"net.ipv4.conf.{device}.arp_notify=1", namespace=self.namespace)
         ip(self.namespace, *(f"address add {address} dev {device}" for address in port["addresses"]), f"link set {device} up")
         if device == "eth0" and port["addresses"]:
             default = [f"route replace default via {port['gateway']} dev eth0"] if port["gateway"] else []
-            ip(self.namespace, f"route replace {METADATA_ADDRESS} dev eth0", *default)
+            metadata = [f"route replace {METADATA_ADDRESS} dev eth0"] if port["dhcp"] else []
+            ip(self.namespace, *metadata, *default)
             resolver = self.root / "etc/resolv.conf"
             resolver.unlink(missing_ok=True)
             resolver.write_text("".join(f"nameserver {address}\n" for address in port["dns"] or [port["gateway"]] if address))

@@ -3,24 +3,41 @@
 from typing import Any
 
 from nova import exception
+from nova.api.metadata.base import InstanceMetadata
 from nova.compute import power_state
-from nova.virt import driver, fake, hardware
+from nova.virt import configdrive, driver, fake, hardware
 
+from .host import OUTSIDE, OVN
 from .machine import Machine
 
 # The longest wait for a server to shut down cleanly, in seconds.
 GRACE = 20
 
 
-def port_settings(vif: Any) -> dict[str, Any]:
+def port_settings(vif: Any, on_drive: bool = False) -> dict[str, Any]:
     subnets = [subnet for subnet in vif["network"]["subnets"] if subnet["version"] == 4]
+    dhcp = not OVN or any(subnet.get_meta("enable_dhcp") for subnet in subnets)
+    if not dhcp and not on_drive:
+        # Nothing would tell a real server its address.
+        subnets = []
+    # OVN's routers drop queries, where the outside address refuses them at once.
+    default_dns = [OUTSIDE] if OVN else []
     return {
+        "dhcp": dhcp,
         "mac": vif["address"],
         "mtu": vif["network"].get_meta("mtu") or 1500,
         "addresses": [f"{ip['address']}/{subnet['cidr'].partition('/')[2]}" for subnet in subnets for ip in subnet["ips"]],
         "gateway": next((subnet["gateway"]["address"] for subnet in subnets if subnet["gateway"]), None),
-        "dns": [server["address"] for subnet in subnets for server in subnet["dns"]],
+        "dns": [server["address"] for subnet in subnets for server in subnet["dns"]] or default_dns,
     }
+
+
+def drive_files(instance: Any, injected_files: Any, admin_password: str | None, network_info: Any) -> dict[str, str | bytes]:
+    """What Nova puts on the server's config drive, if it gets one."""
+    if not configdrive.required_by(instance):
+        return {}
+    extra = {"admin_pass": admin_password} if admin_password else {}
+    return dict(InstanceMetadata(instance, content=injected_files, extra_md=extra, network_info=network_info).metadata_for_config_drive())
 
 
 def existing(instance: Any) -> Machine:
@@ -66,9 +83,10 @@ class Driver(fake.FakeDriverWithoutFakeNodes):
         volumes = {disk["connection_info"]["serial"]: disk for disk in disks}
         boot_volume = next((volume for volume, disk in volumes.items() if disk["boot_index"] == 0), None)
         machine = Machine(instance.uuid)
-        machine.create(instance.name, image, boot_volume)
+        drive = drive_files(instance, injected_files, admin_password, network_info)
+        machine.create(instance.name, image, boot_volume, drive)
         for vif in network_info or ():
-            machine.add_port(vif["id"], port_settings(vif))
+            machine.add_port(vif["id"], port_settings(vif, on_drive=bool(drive)))
         for volume, disk in volumes.items():
             if volume != boot_volume:
                 self.attach_volume(context, disk["connection_info"], instance, disk["mount_device"])

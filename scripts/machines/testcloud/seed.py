@@ -1,11 +1,11 @@
-"""Adds what the test cloud has beyond the loopback one: catalog entries that servers can reach, images and flavors. Safe to run again."""
+"""Adds what the test cloud has beyond the loopback one: reachable catalog entries, images, flavors, zones, networks. Safe to run again."""
 
 import os
 from typing import Any
 
 from . import api
+from .host import OUTSIDE, OVN, wait
 
-OUTSIDE = os.environ["JEROBOAM_OPENSTACK_CATALOG_HOST"]
 # The images, with their Glance property kube_version.
 IMAGES = {
     "kubernetes": "v1.34.0",
@@ -17,6 +17,8 @@ IMAGES = {
 }
 # Servers are not limited to their flavor. One without a disk boots only from a volume.
 FLAVORS = {"node": 10, "node-diskless": 0}
+# Without an aggregate of its own, `nova` would not keep its servers from the other hosts.
+ZONES = {"nova": {"tests", "second"}, "zone-b": {"host-b"}, "zone-c": {"host-c"}}
 cloud = api.admin()
 
 
@@ -55,6 +57,31 @@ def add_flavors() -> None:
             call("POST", "compute", "/flavors", json={"flavor": {"name": name, "ram": 2048, "vcpus": 2, "disk": disk}})
 
 
+def add_zones() -> None:
+    def unmapped() -> set[str]:
+        known = {entry["hypervisor_hostname"] for entry in call("GET", "compute", "/os-hypervisors")["hypervisors"]}
+        return {host for hosts in ZONES.values() for host in hosts} - known
+
+    if not wait(300, lambda: not unmapped(), pause=2):
+        raise TimeoutError(f"Nova lacks the hosts {unmapped()}")
+    present = {entry["name"]: entry for entry in call("GET", "compute", "/os-aggregates")["aggregates"]}
+    for zone, hosts in ZONES.items():
+        body = {"aggregate": {"name": zone, "availability_zone": zone}}
+        aggregate = present.get(zone) or call("POST", "compute", "/os-aggregates", json=body)["aggregate"]
+        for host in hosts.difference(aggregate.get("hosts", ())):
+            call("POST", "compute", f"/os-aggregates/{aggregate['id']}/action", json={"add_host": {"host": host}})
+
+
+def add_provider_network() -> None:
+    """Its gateway is the cloud's own namespace; see xtask/src/machines/ovn/gateway.rs."""
+    found = call("GET", "network", "/v2.0/networks?provider:physical_network=provider")["networks"]
+    body = {"name": "provider", "shared": True, "provider:network_type": "flat", "provider:physical_network": "provider"}
+    network = found[0] if found else call("POST", "network", "/v2.0/networks", json={"network": body})["network"]
+    if not network["subnets"]:
+        subnet = {"name": "provider", "network_id": network["id"], "ip_version": 4, "cidr": "198.51.100.0/24", "enable_dhcp": False}
+        call("POST", "network", "/v2.0/subnets", json={"subnet": subnet})
+
+
 def let_members_into_tenants() -> None:
     """The Heat driver's user, which `tenant_projects` needs in every tenant's project."""
 
@@ -73,3 +100,7 @@ set_endpoint("container-infra", "magnum", f"http://{OUTSIDE}:9511/v1")
 add_images()
 add_flavors()
 let_members_into_tenants()
+if OVN:
+    add_provider_network()
+if os.environ.get("TEST_CLOUD_ZONES") == "1":
+    add_zones()

@@ -5,6 +5,8 @@
 pub(crate) mod images;
 pub(crate) mod kind_image;
 pub(crate) mod namespace;
+mod options;
+mod ovn;
 mod preload;
 pub(crate) mod programs;
 
@@ -30,14 +32,26 @@ const CLIENT: &[&str] = &["python-openstackclient", "python-magnumclient==4.11.0
 
 #[rustfmt::skip]
 const PROCESSES: &[Process] = &[
-    ("neutron", "agent", "TEST_CLOUD_DATABASE_PORT=${port:maria} TEST_CLOUD_METADATA_PORT=15530 ${bin}/python -m testcloud.agent"),
     ("nova", "nova-compute", "${bin}/python -m testcloud.nova_compute --config-file ${etc}/nova/nova.conf"),
     ("nova", "nova-compute-second",
         "${bin}/python -m testcloud.nova_compute --config-file ${etc}/nova/nova.conf --config-file ${etc}/nova/second.conf"),
     ("nova", "nova-metadata", "OS_NOVA_CONFIG_DIR=${etc}/nova OS_NOVA_CONFIG_FILES=api-paste.ini;nova.conf
         ${bin}/python ${helpers}/wsgi.py nova.wsgi.metadata:application 15530"),
-    // The agent removes the ports of deleted load balancers, without polling.
+    // The network backend removes the ports of deleted load balancers, without polling.
     ("octavia", "octavia-ports", ""),
+];
+
+#[rustfmt::skip]
+const BRIDGE_PROCESSES: &[Process] = &[
+    ("neutron", "agent", "TEST_CLOUD_DATABASE_PORT=${port:maria} TEST_CLOUD_METADATA_PORT=15530 ${bin}/python -m testcloud.agent"),
+];
+
+#[rustfmt::skip]
+const ZONE_PROCESSES: &[Process] = &[
+    ("nova", "nova-compute-b",
+        "${bin}/python -m testcloud.nova_compute --config-file ${etc}/nova/nova.conf --config-file ${etc}/nova/host-b.conf"),
+    ("nova", "nova-compute-c",
+        "${bin}/python -m testcloud.nova_compute --config-file ${etc}/nova/nova.conf --config-file ${etc}/nova/host-c.conf"),
 ];
 
 fn run_directory() -> String {
@@ -57,12 +71,29 @@ fn variables() -> Variables {
         // `openstack coe cluster config` fails without it, as in a container.
         ("SHELL", "/bin/bash".to_owned()),
     ];
-    [own.to_vec(), members::kit_variables()].concat()
+    [own.to_vec(), options::variables(), ovn::variables(), members::kit_variables()].concat()
+}
+
+fn profile() -> Profile {
+    let mut profile = Profile { templates: vec!["test-cloud"], processes: PROCESSES.to_vec(), variables: ovn::variables() };
+    let mut python_path = vec![checkout("scripts/machines")];
+    if options::OVN.is_on() {
+        profile.templates.push("test-cloud-ovn");
+        profile.processes.extend(ovn::PROCESSES);
+        python_path.push(ovn::programs::python_packages());
+    } else {
+        profile.processes.extend(BRIDGE_PROCESSES);
+    }
+    if options::ZONES.is_on() {
+        profile.templates.push("test-cloud-zones");
+        profile.processes.extend(ZONE_PROCESSES);
+    }
+    profile.variables.extend([("JEROBOAM_OPENSTACK_CATALOG_HOST", OUTSIDE.to_owned()), ("PYTHONPATH", python_path.join(":"))]);
+    profile
 }
 
 fn cloud() -> OpenStack {
-    let variables = vec![("JEROBOAM_OPENSTACK_CATALOG_HOST", OUTSIDE.to_owned()), ("PYTHONPATH", checkout("scripts/machines"))];
-    let (run, profile) = (run_directory(), Profile { templates: &["test-cloud"], processes: PROCESSES, variables });
+    let (run, profile) = (run_directory(), profile());
     OpenStack {
         run: format!("{run}/openstack/run"),
         first_port: 15510,
@@ -79,6 +110,9 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
     if !command::is_root() {
         skip!("the test cloud needs root; run the command with sudo");
     }
+    if matches!(arguments, ["install" | "up" | "start"]) {
+        options::check()?;
+    }
     let (run, xtask, caller) = (run_directory(), command::xtask(), files::argument("."));
     match arguments {
         ["install"] => install(),
@@ -92,6 +126,7 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
             if arguments == ["start"] && !namespace::exists() {
                 down()?;
                 files::create_directories(&run, &["volumes", "servers", "files"])?;
+                options::save()?;
                 namespace::create()?;
             }
             namespace::enter(cmd!("{xtask} machines {arguments...}"), &caller)?.run()
@@ -118,7 +153,10 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
 /// Everything that needs the network, which the namespaces do not have.
 fn install() -> Result<()> {
     install::debian(&["mmdebstrap", "runc", "iproute2", "iptables", "haproxy", "openssl", "procps", "systemd", "faketime"])?;
-    openstack::install()?;
+    let venv = openstack::install()?;
+    if options::OVN.is_on() {
+        ovn::programs::install(&venv)?;
+    }
     install::python("machines/client", CLIENT)?;
     // The S3 server and the OIDC provider of `tests/machines/services.py`.
     install::conda("machines/programs/s3", &["minio-server"])?;
@@ -145,6 +183,9 @@ fn start() -> Result<()> {
     };
     files::write(&format!("{run}/clouds.yaml"), json!({"clouds": Value::from_iter(["demo", "other", "admin"].map(login))}).to_string())?;
     Daemon::new(&run, "files").start(cmd!("python3 -m http.server --bind {OUTSIDE} --directory {run}/files 8080"))?;
+    if options::OVN.is_on() {
+        ovn::start()?;
+    }
     cloud().up(SERVICES)?.cancel();
     cloud().daemon("nova-metadata").wait_for_http("http://127.0.0.1:15530/")?;
     cloud().command("${bin}/python -m testcloud.seed")?.run()

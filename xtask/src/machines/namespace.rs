@@ -43,7 +43,7 @@ pub(super) fn create() -> Result<()> {
         ensure!(is_first(child.trim()), "it has no first process yet");
         first_process().adopt(child.trim().parse()?)
     })?;
-    // The agent plugs `uplink` into the external network. The APIs listen on loopback, and are forwarded from the outside address.
+    // The backend plugs `uplink` into the external network. The APIs listen on loopback, and are forwarded from the outside address.
     let forward =
         |chain| cmd!("iptables -t nat -A {chain} -d {OUTSIDE} -p tcp -m multiport --dports 15035,15514:15521 -j DNAT --to 127.0.0.1");
     let commands = [

@@ -27,9 +27,9 @@ const VENV: &str = "openstack/venv-1";
 #[derive(Clone, Default)]
 pub(crate) struct Profile {
     /// Directories of `xtask/templates` whose files are appended to the configuration. The last value of an option wins.
-    pub templates: &'static [&'static str],
+    pub templates: Vec<&'static str>,
     /// Replace the usual ones of their names, or start before the others of their service. An empty command line starts nothing.
-    pub processes: &'static [Process],
+    pub processes: Vec<Process>,
     pub variables: Variables,
 }
 
@@ -93,6 +93,7 @@ impl OpenStack {
             ("authtoken", user) => {
                 format!("[keystone_authtoken]\nwww_authenticate_uri = {url}\nservice_token_roles_required = true\n{}", login(user))
             }
+            ("variable", name) => self.profile.variables.iter().find(|(known, _)| *known == name)?.1.clone(),
             ("include", name) => files::template(name, &[]).ok()?,
             _ => return None,
         })
@@ -142,12 +143,14 @@ impl OpenStack {
             "octavia",
             "nova/instances",
             "nova-second/instances",
+            "nova-b",
+            "nova-c",
             "glance/images",
             "glance/tasks",
             "glance/staging",
         ];
         files::create_directories(&format!("{}/state", self.run), &state)?;
-        for set in ["openstack"].iter().chain(self.profile.templates) {
+        for set in ["openstack"].iter().chain(&self.profile.templates) {
             let source = checkout(&format!("xtask/templates/{set}"));
             for template in files::list(&source).iter().flat_map(|service| files::list(service)) {
                 let path = format!("{etc}{}", template.trim_start_matches(&source));
@@ -213,7 +216,7 @@ impl OpenStack {
             "magnum" => self.prepare_magnum(!all.contains(&"magnum-conductor"))?,
             _ => {}
         }
-        let own = self.profile.processes;
+        let own = &self.profile.processes;
         let added = own.iter().filter(|(_, name, _)| PROCESSES.iter().all(|usual| usual.1 != *name));
         let usual = PROCESSES.iter().map(|usual| own.iter().find(|(_, name, _)| *name == usual.1).unwrap_or(usual));
         for (_, name, line) in added.chain(usual).filter(|process| process.0 == service && !process.2.is_empty()) {

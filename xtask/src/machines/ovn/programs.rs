@@ -1,0 +1,60 @@
+//! Installs OVN, Open vSwitch and the Python packages that only this backend needs.
+
+use anyhow::{Context, Result};
+
+use crate::{
+    files::{self, cache},
+    install,
+};
+
+/// Debian 12's OVN is older than those that Neutron is tested with.
+const RELEASE: &str = "trixie";
+const PYTHON: &[&str] = &["ovn-octavia-provider==11.0.0", "pyuwsgi==2.0.31"];
+const PROGRAMS: &[&str] = &[
+    "bin/ovn-appctl",
+    "bin/ovn-controller",
+    "bin/ovn-nbctl",
+    "bin/ovn-northd",
+    "bin/ovn-sbctl",
+    "bin/ovn-trace",
+    "bin/ovs-appctl",
+    "bin/ovs-ofctl",
+    "bin/ovs-vsctl",
+    "bin/ovsdb-client",
+    "bin/ovsdb-tool",
+    "lib/openvswitch-switch/ovs-vswitchd",
+    "sbin/ovsdb-server",
+];
+
+pub(super) fn root() -> String {
+    cache("machines/programs/ovn")
+}
+
+/// For `PYTHONPATH`. OpenStack's environment has all that these packages require.
+pub(crate) fn python_packages() -> String {
+    cache("machines/programs/ovn-python")
+}
+
+pub(crate) fn install(venv: &str) -> Result<()> {
+    install::debian(&["ethtool"])?;
+    let (root, packages) = (root(), python_packages());
+    // With no package counted as installed, apt also fetches the release's C library.
+    let arguments = ["install", "--download-only", "--no-install-recommends", "-oDir::State::status=/dev/null", "ovn-central", "ovn-host"];
+    install::once(&root, RELEASE, || install::unpack(&root, RELEASE, &arguments))?;
+    write_launchers(&root)?;
+    // uWSGI is compiled for one version of Python.
+    let recipe = format!("{} {}", PYTHON.join(" "), cmd!("{venv}/bin/python --version").read()?);
+    let pip = cmd!("{venv}/bin/pip install -q --disable-pip-version-check --no-deps --target {packages} {PYTHON...}");
+    install::once(&packages, &recipe, || pip.limit(900).quietly()).map(drop)
+}
+
+/// The programs need a newer C library than the machine may have, so they run through their own release's loader.
+fn write_launchers(root: &str) -> Result<()> {
+    let libraries = format!("{root}/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
+    let loader = files::list(&libraries).into_iter().find(|path| files::base_name(path).starts_with("ld-linux"));
+    let loader = loader.with_context(|| format!("{libraries} has no loader"))?;
+    PROGRAMS.iter().try_for_each(|program| {
+        let launcher = format!("#!/bin/sh\nexec '{loader}' --library-path '{libraries}' '{root}/usr/{program}' \"$@\"\n");
+        files::write_program(&cache(&format!("machines/bin/{}", files::base_name(program))), &launcher)
+    })
+}
