@@ -76,9 +76,8 @@ class Tenant:
     def allow(self, **rule: Any) -> Any:
         return self.neutron.create_security_group_rule(security_group_id=self.group.id, direction="ingress", **rule)
 
-    def port(self, address: str, network: Any = None) -> Any:
-        network_id = (network or self.network).id
-        port = self.neutron.create_port(network_id=network_id, fixed_ips=[{"ip_address": address}], security_group_ids=[self.group.id])
+    def port(self, address: str) -> Any:
+        port = self.neutron.create_port(network_id=self.network.id, fixed_ips=[{"ip_address": address}], security_group_ids=[self.group.id])
         self.later(self.neutron.delete_port, port)
         return port
 
@@ -208,8 +207,11 @@ def check_config_drive(tenant: Tenant) -> None:
 
 
 def check_provider_network(tenant: Tenant) -> None:
-    address = "198.51.100.250"
-    server = tenant.boot("on-provider", tenant.port(address, tenant.neutron.find_network("provider")), config_drive=True)
+    # Only a network's owner may choose an address.
+    port = tenant.neutron.create_port(network_id=tenant.neutron.find_network("provider").id, security_group_ids=[tenant.group.id])
+    tenant.later(tenant.neutron.delete_port, port)
+    address = port.fixed_ips[0]["ip_address"]
+    server = tenant.boot("on-provider", port, config_drive=True)
     script = f"grep -o {address} /config-drive/openstack/latest/network_data.json"
     expect("without DHCP the drive has the address", address, lambda: shell(server, script))
     expect("and there is no metadata service", None, lambda: shell(server, "curl -s -m 5 http://169.254.169.254"))

@@ -101,6 +101,9 @@ add_images()
 add_flavors()
 let_members_into_tenants()
 if OVN:
+    # Octavia starts even if it cannot load the provider.
+    if not call("GET", "load-balancer", "/v2/lbaas/providers")["providers"]:
+        raise RuntimeError("Octavia has no provider; see octavia.log")
     add_provider_network()
 if os.environ.get("TEST_CLOUD_ZONES") == "1":
     add_zones()

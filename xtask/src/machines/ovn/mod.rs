@@ -41,6 +41,8 @@ pub(super) fn start() -> Result<()> {
     let (directory, root) = (directory(), programs::root());
     if !files::exists(&directory) {
         gateway::create()?;
+        // For the sockets in `templates/test-cloud-ovn/octavia`, which must stay in these namespaces.
+        cmd!("mount --mkdir -t tmpfs tmpfs /run/octavia").quietly()?;
         files::create_directory(&directory)?;
     }
     let daemon = |name: &str| Daemon::new(&format!("{directory}/log"), name);
