@@ -20,7 +20,7 @@ def port_settings(vif: Any, on_drive: bool = False) -> dict[str, Any]:
     if not dhcp and not on_drive:
         # Nothing would tell a real server its address.
         subnets = []
-    # OVN's routers drop queries, where the outside address refuses them at once.
+    # The outside address refuses queries at once, which spares servers the timeouts.
     default_dns = [OUTSIDE] if OVN else []
     return {
         "dhcp": dhcp,
