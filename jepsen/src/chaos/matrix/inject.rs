@@ -227,12 +227,14 @@ impl CellRunner {
         Wait::every_ms(100, RUNS).until(&format!("the other members to purge their logs beyond index {stood}"), purged).await
     }
 
-    /// Writes `entries` entries concurrently through any member.
+    /// Writes `entries` entries through any member. Concurrent writes would share entries.
     fn writes(&mut self, name: &str, entries: usize) -> impl Future<Output = ()> + use<> {
         let api_client = self.harness.api_client.clone();
         let requests: Vec<_> = (0..entries).map(|number| baymodel::create(&format!("{name}-{number}"), 1, self.rng.key())).collect();
         async move {
-            futures::future::join_all(requests.iter().map(|request| api_client.send(request))).await;
+            for request in &requests {
+                api_client.send(request).await;
+            }
         }
     }
 }
