@@ -71,10 +71,12 @@ async fn an_older_cluster_adopts_the_newer_labels_only_by_a_change_of_one_that_s
     let cluster = native().await;
     // This spec has no version of its labels.
     let (target, operation) = (Box::new(Target { master_count: 1, ..Target::default() }), uuid::Uuid::from_u128(7).into());
-    let change = ClusterChange { id: cluster.id, operation, target, max_batch_size: 1, ..ClusterChange::default() };
+    let reading = cluster.server.handle.read(raft::Consistency::Linearizable, crate::server::soon()).await.unwrap();
+    let expected_revision = model::cluster::query::by_id(&*reading.view, cluster.id).unwrap().unwrap().revision;
+    let change = ClusterChange { id: cluster.id, expected_revision, operation, target, max_batch_size: 1, ..ClusterChange::default() };
     let actor = Some(model::Actor { all_projects: true, ..model::Actor::default() });
     let write = raft::Write { actor, ..raft::Write::system(Command::ClusterChange(change)) };
-    cluster.server.handle.write(write, crate::server::soon()).await.unwrap();
+    cluster.server.handle.write(write, crate::server::soon()).await.unwrap().outcome.into_result().unwrap();
     cluster.end(State::Succeeded).await;
     for (label, value, result, version) in [
         ("ssh_allowed_cidrs", "none", State::Failed, model::VERSION),

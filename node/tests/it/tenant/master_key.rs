@@ -1,6 +1,6 @@
 //! Members that join or return after the master key was rotated.
 
-use std::fs;
+use std::{fs, os::unix::fs::PermissionsExt as _};
 
 use super::Tenant;
 use crate::{
@@ -109,7 +109,15 @@ fn a_member_that_cannot_decrypt_owns_nothing_until_it_has_the_key() {
     drop(running);
     rotation.tenant.members[0].kill();
     wait_until("a member without a leader claims nothing", || joined.alarm("master_key").is_none());
-    assert!(String::from_utf8_lossy(&joined.ask(&["doctor"]).stdout).contains("not compared with the active key"));
+    let key_file = &joined.settings["secrets.key_file"];
+    fs::set_permissions(key_file, fs::Permissions::from_mode(0o600)).unwrap();
+    let doctor = joined.ask(&[
+        "doctor",
+        "--set=peer.insecure=true",
+        "--set=drivers.docker.endpoint=",
+        &format!("--set=secrets.key_file={key_file}"),
+    ]);
+    assert!(String::from_utf8_lossy(&doctor.stdout).contains("not compared with the active key"), "{doctor:?}");
 }
 
 #[test]
