@@ -95,7 +95,7 @@ pub(crate) fn tests_on_openstack(variables: &[(&str, String)]) -> Result<()> {
     tests.envs(&OpenStack::shared()?.variables()).envs(variables).run()
 }
 
-/// The drivers' tests and `chaos cloud` with these arguments; then the cluster campaign on the test cloud, for both drivers.
+/// The drivers' tests and `chaos cloud` with these arguments; then the cluster campaign on the test cloud, for both drivers and on OVN.
 pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     let (steps, chaos, member) = (Steps::new(crate::skips::OPENSTACK), program("chaos"), program("jeroboam"));
     cargo::build(&[])?;
@@ -110,21 +110,24 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
 
     require_test_cloud()?;
     let (previous, mut cloud) = (cargo::previous("a3c8d5e")?, Cleanup::default());
-    steps.run("a cloud whose servers boot", || test_cloud_up().map(|started| cloud = started))?;
+    steps.run("a cloud whose servers boot", || test_cloud_up(&[]).map(|started| cloud = started))?;
     steps.run("the test cloud's own checks", || on_test_cloud(&["in", "python", "scripts/machines/check.py"]))?;
     on_test_cloud(&["in", "env", &format!("JEROBOAM_PREVIOUS={previous}"), "python", "tests/machines/run.py"])?;
     // A campaign leaves images and templates under names that the next one would use.
     drop(cloud);
-    let _cloud = test_cloud_up()?;
+    let cloud = test_cloud_up(&[])?;
     let released = format!("JEROBOAM_RELEASED={}", cargo::previous("728cfd8")?);
     on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", &released, "python", "tests/machines/run.py"])?;
+    drop(cloud);
+    let _cloud = test_cloud_up(&[("TEST_CLOUD_NETWORK", "ovn".to_owned()), ("TEST_CLOUD_ZONES", "1".to_owned())])?;
+    on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/run.py", "prepare", "topology", "leftovers"])?;
     steps.summarize("openstack")
 }
 
 /// The first steps of the cluster campaign, for both drivers.
 pub(crate) fn kubeadm() -> Result<()> {
     cargo::build(&["jeroboam", "testkit"])?;
-    let _cloud = test_cloud_up()?;
+    let _cloud = test_cloud_up(&[])?;
     let steps = ["python", "tests/machines/run.py", "prepare", "create", "services", "delete_web"];
     ["heat", "openstack"]
         .iter()
@@ -132,8 +135,12 @@ pub(crate) fn kubeadm() -> Result<()> {
 }
 
 fn on_test_cloud(arguments: &[&str]) -> Result<()> {
+    machines_task(arguments).privileged().limit(6 * 3600).run()
+}
+
+fn machines_task(arguments: &[&str]) -> command::Command {
     let xtask = command::xtask();
-    cmd!("{xtask} machines {arguments...}").directory(&checkout("")).privileged().limit(6 * 3600).run()
+    cmd!("{xtask} machines {arguments...}").directory(&checkout(""))
 }
 
 /// Skips the task if the nodes' programs cannot be installed.
@@ -142,11 +149,11 @@ fn require_test_cloud() -> Result<()> {
 }
 
 /// Starts an empty test cloud with three members.
-fn test_cloud_up() -> Result<Cleanup<'static>> {
+fn test_cloud_up(options: &[(&str, String)]) -> Result<Cleanup<'static>> {
     require_test_cloud()?;
     on_test_cloud(&["down"])?;
     let cleanup = Cleanup::new(|| on_test_cloud(&["down"]));
-    on_test_cloud(&["up"])?;
+    machines_task(&["up"]).envs(options).privileged().limit(3600).run()?;
     on_test_cloud(&["members", &cargo::member()])?;
     Ok(cleanup)
 }
