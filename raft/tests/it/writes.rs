@@ -39,7 +39,8 @@ async fn many_writes_at_once_are_all_applied_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn independent_writes_share_entries_across_a_failover() {
-    let compacting = Settings { purge_step: 1_000, keep_entries: 100, purge_interval: Duration::from_millis(50), ..settings() };
+    // A first snapshot within `keep_entries` of the step purges nothing, so the writes must suffice for a second.
+    let compacting = Settings { purge_step: 650, keep_entries: 100, purge_interval: Duration::from_millis(50), ..settings() };
     let mut cluster = Cluster::of(3, compacting).await;
     let (leader, mut writes) = (cluster.leader().await, JoinSet::new());
     for number in 1..=1_500_u64 {
