@@ -35,3 +35,5 @@ echo "$version" | put /etc/kubernetes-version
 printf '%s\n' overlay br_netfilter | put /etc/modules-load.d/kubernetes.conf
 printf '%s = 1\n' net.ipv4.ip_forward net.bridge.bridge-nf-call-ip{,6}tables | put /etc/sysctl.d/99-kubernetes.conf
 systemctl --quiet --root="$root" enable containerd kubelet
+# Masters that share an address start a unit of their own.
+systemctl --quiet --root="$root" mask keepalived.service

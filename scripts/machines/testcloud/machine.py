@@ -172,6 +172,12 @@ class Machine:
         # An address may have been another server's a moment ago.
         run("sysctl", "-q", f"net.ipv4.conf.{device}.arp_notify=1", namespace=self.namespace)
         ip(self.namespace, *(f"address add {address} dev {device}" for address in port["addresses"]), f"link set {device} up")
+        if addresses := port["ipv6"]["addresses"]:
+            run("sysctl", "-q", *(f"net.ipv6.conf.{name}.disable_ipv6=0" for name in ("all", "default")), namespace=self.namespace)
+            # A router advertisement may have brought the same address and a route already.
+            ip(self.namespace, *(f"address replace {address} dev {device} nodad" for address in addresses))
+            if device == "eth0" and port["ipv6"]["gateway"]:
+                ip(self.namespace, f"route replace ::/0 via {port['ipv6']['gateway']} dev eth0")
         if device == "eth0" and port["addresses"]:
             default = [f"route replace default via {port['gateway']} dev eth0"] if port["gateway"] else []
             metadata = [f"route replace {METADATA_ADDRESS} dev eth0"] if port["dhcp"] else []

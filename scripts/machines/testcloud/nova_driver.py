@@ -14,8 +14,16 @@ from .machine import Machine
 GRACE = 20
 
 
+def addressing(subnets: list[Any]) -> dict[str, Any]:
+    return {
+        "addresses": [f"{ip['address']}/{subnet['cidr'].partition('/')[2]}" for subnet in subnets for ip in subnet["ips"]],
+        "gateway": next((subnet["gateway"]["address"] for subnet in subnets if subnet["gateway"]), None),
+    }
+
+
 def port_settings(vif: Any, on_drive: bool = False) -> dict[str, Any]:
     subnets = [subnet for subnet in vif["network"]["subnets"] if subnet["version"] == 4]
+    ipv6 = [subnet for subnet in vif["network"]["subnets"] if OVN and subnet["version"] == 6]
     dhcp = not OVN or any(subnet.get_meta("enable_dhcp") for subnet in subnets)
     if not dhcp and not on_drive:
         # Nothing would tell a real server its address.
@@ -26,8 +34,8 @@ def port_settings(vif: Any, on_drive: bool = False) -> dict[str, Any]:
         "dhcp": dhcp,
         "mac": vif["address"],
         "mtu": vif["network"].get_meta("mtu") or 1500,
-        "addresses": [f"{ip['address']}/{subnet['cidr'].partition('/')[2]}" for subnet in subnets for ip in subnet["ips"]],
-        "gateway": next((subnet["gateway"]["address"] for subnet in subnets if subnet["gateway"]), None),
+        **addressing(subnets),
+        "ipv6": addressing([subnet for subnet in ipv6 if on_drive or subnet.get_meta("enable_dhcp")]),
         "dns": [server["address"] for subnet in subnets for server in subnet["dns"]] or default_dns,
     }
 

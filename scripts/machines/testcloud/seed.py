@@ -15,6 +15,7 @@ IMAGES = {
     "kubernetes-classic": None,
     "swarm": None,
 }
+WITH_KEEPALIVED = {"kubernetes", "kubernetes-next"}
 # Servers are not limited to their flavor. One without a disk boots only from a volume.
 FLAVORS = {"node": 10, "node-diskless": 0}
 # Without an aggregate of its own, `nova` would not keep its servers from the other hosts.
@@ -46,6 +47,8 @@ def add_images() -> None:
             image = {"name": name, "disk_format": "raw", "container_format": "bare", "visibility": "public"}
             if version:
                 image["kube_version"] = version
+            if name in WITH_KEEPALIVED:
+                image["keepalived"] = "true"
             made = call("POST", "image", "/v2/images", json={**image, "os_distro": "ubuntu", "test_cloud_root": name})
             call("PUT", "image", f"/v2/images/{made['id']}/file", data=bytes(1024), headers={"Content-Type": "application/octet-stream"})
 
