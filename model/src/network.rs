@@ -1,6 +1,6 @@
 //! The address ranges of a cluster, and the combinations that cannot work. An error is a message for the client.
 
-pub use ipnet::Ipv4Net as Cidr;
+pub use ipnet::{Ipv4Net as Cidr, Ipv6Net as Ipv6Cidr};
 
 /// Parses a network such as `10.0.0.0/24`. Unlike ipnet's parser, it refuses `010.0.0.0/24`, which other programs read as octal.
 pub fn parse(text: &str) -> Option<Cidr> {

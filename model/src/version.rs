@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 18;
+pub const VERSION: u32 = 19;
 
 /// The cluster version from which a cluster's spec has versions of its own, and a node a zone.
 pub const VERSIONED_SPECS: u32 = 18;
@@ -142,8 +142,8 @@ pub fn needed(command: &Command) -> u32 {
     match command {
         Command::TemplateImport(_) | Command::QuotaImport(_) => 10,
         Command::LedgerWrite(_) => 13,
-        Command::ClusterCreate(command) if command.spec.label_version > 0 => VERSIONED_SPECS,
-        Command::ClusterChange(command) if command.target.spec.label_version > 0 => VERSIONED_SPECS,
+        Command::ClusterCreate(command) if command.spec.label_version > 0 => command.spec.label_version,
+        Command::ClusterChange(command) if command.target.spec.label_version > 0 => command.target.spec.label_version,
         Command::ClusterChange(_)
         | Command::ClusterRestore(_)
         | Command::ClusterAccess(_)

@@ -1,13 +1,14 @@
-"""Clusters of the driver `openstack` across zones and on a provider network. They need a test cloud with OVN and three zones."""
+"""Clusters of the driver `openstack` across zones, with IPv6, and on a provider network. They need OVN and three zones."""
 
 import base64
+import time
 
-from cloud import Cluster, Tenant, eventually, machines, run
+from cloud import Cluster, Tenant, eventually, log, machines, run
 from maintenance import nodes, restore_from, take_snapshot
-from workloads import pod, start
+from workloads import fetch, pod, start
 
 demo = Tenant("demo")
-zoned, campus = Cluster(demo, "zoned"), Cluster(demo, "campus")
+zoned, dual, campus = Cluster(demo, "zoned"), Cluster(demo, "dual"), Cluster(demo, "campus")
 ZONES = ["nova", "zone-b", "zone-c"]
 NAME = "api.zoned.test"
 SECRET = "not-in-plain-text"
@@ -17,10 +18,10 @@ def is_available() -> bool:
     return bool(demo.api.network.find_network("provider")) and set(ZONES) <= {zone.name for zone in demo.api.compute.availability_zones()}
 
 
-def zones(prefix: str) -> list[str]:
+def zones(cluster: Cluster, prefix: str) -> list[str]:
     """The zones of these nodes by name, on which Nova and Kubernetes must agree."""
-    labelled = [node["metadata"]["labels"]["topology.kubernetes.io/zone"] for node in zoned.nodes(prefix).values()]
-    assert labelled == [demo.api.compute.get_server(server).availability_zone for server in zoned.servers(prefix).values()]
+    labelled = [node["metadata"]["labels"]["topology.kubernetes.io/zone"] for node in cluster.nodes(prefix).values()]
+    assert labelled == [demo.api.compute.get_server(server).availability_zone for server in cluster.servers(prefix).values()]
     return labelled
 
 
@@ -49,7 +50,7 @@ def create_zoned() -> None:
 
 def safe_defaults() -> None:
     zoned.configure()
-    assert zones("master") == ZONES and zoned.kubectl("--tls-server-name", NAME, "get", "--raw", "/readyz") == "ok"
+    assert zones(zoned, "master") == ZONES and zoned.kubectl("--tls-server-name", NAME, "get", "--raw", "/readyz") == "ok"
     zoned.apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "proof"}, "stringData": {"value": SECRET}})
     assert_encrypted(zoned)
     for program in zoned.get("-n", "kube-system", "pods", "-l", "tier=control-plane,component!=etcd")["items"]:
@@ -66,28 +67,33 @@ def safe_defaults() -> None:
 
 def resize_zoned() -> None:
     zoned.change("cluster", "resize", "zoned", "2")
-    assert zones("minion") == ZONES[:2]
+    assert zones(zoned, "minion") == ZONES[:2]
     zoned.change("cluster", "resize", "zoned", "1")
 
 
-def zone_stops() -> None:
+def outlast(cluster: Cluster, zone: str) -> None:
     """The API takes writes while all servers of a zone are off."""
-    servers = [server for server in map(demo.api.compute.get_server, nodes(zoned).values()) if server.availability_zone == ZONES[0]]
+    servers = [server for server in map(demo.api.compute.get_server, nodes(cluster).values()) if server.availability_zone == zone]
     for server in servers:
         demo.api.compute.stop_server(server)
     for server in servers:
         demo.api.compute.wait_for_server(server, "SHUTOFF", wait=300)
-    write = ["annotate", "--overwrite", "namespace", "default"]
-    eventually("twenty writes in a row", lambda: [zoned.kubectl(*write, f"round={number}") for number in range(20)], 120)
+    write, stopped = ["annotate", "--overwrite", "namespace", "default"], time.monotonic()
+    eventually("twenty writes in a row", lambda: [cluster.kubectl(*write, f"round={number}") for number in range(20)], 120)
+    log(f"{cluster.name}: twenty writes within {time.monotonic() - stopped:.0f} s of the stop of {zone}")
     for server in servers:
         demo.api.compute.start_server(server)
-    eventually("the nodes", zoned.nodes)
-    zoned.wait_healthy()
+    eventually("the nodes", cluster.nodes)
+    cluster.wait_healthy()
+
+
+def zone_stops() -> None:
+    outlast(zoned, ZONES[0])
 
 
 def upgrade_zoned() -> None:
     zoned.change("cluster", "upgrade", "zoned", zoned_template("kubernetes-next"))
-    assert zones("") == [*ZONES, ZONES[0]]
+    assert zones(zoned, "") == [*ZONES, ZONES[0]]
     assert_encrypted(zoned)
 
 
@@ -96,6 +102,88 @@ def delete_zoned() -> None:
     zoned.delete()
     (kept,) = demo.api.network.ips(floating_ip_address=address)
     demo.api.network.delete_ip(kept)
+
+
+def dual_template(image: str) -> str:
+    labels = f"master_lb_type=keepalived,dual_stack=true,availability_zones={' '.join(ZONES)}"
+    return demo.template(f"dual-{image}", image, "--master-lb-enabled", "--labels", labels)
+
+
+def create_dual() -> None:
+    """The cluster has IPv6, and keepalived in place of Octavia."""
+    dual.create(dual_template("kubernetes"), "--master-count", "3", "--node-count", "0")
+    dual.configure()
+    assert zones(dual, "master") == ZONES
+    assert not list(demo.api.load_balancer.load_balancers(tags=f"jeroboam.cluster={dual.show()['uuid']}"))
+
+
+def resize_dual() -> None:
+    dual.change("cluster", "resize", "dual", "1")
+
+
+def both_families() -> None:
+    """A pod on a master, and that master, reach a worker's pod over IPv4 and IPv6: directly, through a Service, and by a node port."""
+    ((name, worker),) = dual.nodes("minion").items()
+    server = start(dual, pod("server", name, "mkdir /www; echo here >/www/index.html; exec httpd -f -p 8080 -h /www"))
+    start(dual, pod("client", "master-000001"))
+    spec = {"type": "NodePort", "ipFamilyPolicy": "RequireDualStack", "selector": {"app": "server"}, "ports": [{"port": 8080}]}
+    dual.apply({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "server"}, "spec": spec})
+    service, master = dual.get("service", "server")["spec"], dual.servers()["master-000001"]
+    of_node = [found["address"] for found in worker["status"]["addresses"] if found["type"] == "InternalIP"]
+    of_pod = [found["ip"] for found in server["status"]["podIPs"]]
+
+    def reach(host: str) -> None:
+        eventually(host, lambda: fetch(dual, "client", host) == "here", 90)
+        assert machines("exec", master, "curl", "-sSgm", "10", f"http://{host}/") == "here"
+
+    for (ipv4, ipv6), port in [(of_pod, 8080), (service["clusterIPs"], 8080), (of_node, service["ports"][0]["nodePort"])]:
+        reach(f"{ipv4}:{port}")
+        reach(f"[{ipv6}]:{port}")
+    lookup = ["exec", "client", "--", "nslookup", "-type=AAAA", "server.default.svc.cluster.local"]
+    eventually("the AAAA record", lambda: service["clusterIPs"][1] in dual.kubectl(*lookup), 90)
+    dual.kubectl("delete", "pod", "client", "server")
+
+
+def virtual_ip_holder() -> str:
+    (port,) = [found["id"] for found in dual.ledger()["resources"] if found["role"] == "virtual IP"]
+    address = next(fixed["ip_address"] for fixed in demo.api.network.get_port(port).fixed_ips if "." in fixed["ip_address"])
+    (holder,) = [server for server in dual.servers("master").values() if machines("exec", server, "ip", "address", "show", "to", address)]
+    return holder
+
+
+def virtual_ip_moves() -> None:
+    holder = virtual_ip_holder()
+    outlast(dual, demo.api.compute.get_server(holder).availability_zone)
+    assert virtual_ip_holder() != holder
+    both_families()
+
+
+def assert_kubelets_respond() -> None:
+    assert all(dual.kubectl("get", "--raw", f"/api/v1/nodes/{name}/proxy/healthz") == "ok" for name in dual.nodes())
+
+
+def verified_kubelets() -> None:
+    """The API server rejects a kubelet with a self-signed certificate, and accepts all after a rotation of the CA."""
+    assert_kubelets_respond()
+    ((name, server),) = dual.servers("minion").items()
+    names = f"subjectAltName=IP:{dual.nodes()[name]['status']['addresses'][0]['address']}"
+    forge = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN={name} -addext {names} -keyout - >/etc/jeroboam/serving.pem"
+    machines("exec", server, "bash", "-ec", f"{forge}; systemctl restart kubelet")
+    probe = f"kubectl --kubeconfig {dual.directory}/config get --raw /api/v1/nodes/{name}/proxy/healthz 2>&1 || true"
+    eventually("the rejection", lambda: "signed by unknown authority" in run("bash", "-c", probe), 60)
+    dual.change("ca", "rotate", "dual")
+    dual.configure()
+    eventually("the kubelets", lambda: assert_kubelets_respond() or True, 60)
+
+
+def upgrade_dual() -> None:
+    dual.change("cluster", "upgrade", "dual", dual_template("kubernetes-next"))
+    assert zones(dual, "master") == ZONES and virtual_ip_holder()
+    both_families()
+
+
+def delete_dual() -> None:
+    dual.delete()
 
 
 def campus_template(image: str) -> str:
@@ -130,5 +218,27 @@ def delete_campus() -> None:
     campus.delete()
 
 
+def unfiltered_network() -> None:
+    """A floating IP leads to a chosen virtual IP on the user's network without port security. The worker has a port on a second network."""
+    neutron, cluster = demo.api.network, Cluster(demo, "unfiltered")
+    network, storage = neutron.create_network(name="unfiltered", is_port_security_enabled=False), neutron.create_network(name="storage")
+    subnet = neutron.create_subnet(network_id=network.id, ip_version=4, cidr="10.9.0.0/24")
+    neutron.create_subnet(network_id=storage.id, ip_version=4, cidr="10.8.0.0/24", gateway_ip=None)
+    router = neutron.create_router(external_gateway_info={"network_id": neutron.find_network("public").id})
+    neutron.add_interface_to_router(router, subnet.id)
+    labels = "port_security=false,master_lb_type=keepalived,api_server_fixed_ip=10.9.0.9,extra_network_names=storage"
+    template = demo.template("unfiltered", "kubernetes", "--master-lb-enabled", "--labels", labels)
+    cluster.create(template, "--fixed-network", network.id, "--fixed-subnet", subnet.id, "--node-count", "1")
+    cluster.configure()
+    for server, address in zip(cluster.servers().values(), ["10.9.0.9", "10.8.0.0/24"], strict=True):
+        assert machines("exec", server, "ip", "address", "show", "to", address)
+    cluster.delete()
+    neutron.remove_interface_from_router(router, subnet.id)
+    neutron.delete_router(router)
+    neutron.delete_network(network)
+    neutron.delete_network(storage)
+
+
 STEPS = [create_zoned, safe_defaults, resize_zoned, zone_stops, upgrade_zoned, delete_zoned]
-STEPS += [create_campus, restore_campus, upgrade_campus, delete_campus]
+STEPS += [create_dual, resize_dual, both_families, virtual_ip_moves, verified_kubelets, upgrade_dual, delete_dual]
+STEPS += [create_campus, restore_campus, upgrade_campus, delete_campus, unfiltered_network]

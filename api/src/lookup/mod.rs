@@ -20,6 +20,7 @@ mod classic;
 mod labelled;
 mod reference;
 mod spec;
+mod suitability;
 
 use std::{sync::Arc, time::Duration};
 
@@ -30,13 +31,13 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-pub(crate) use self::labelled::in_labels;
 pub use self::reference::Service;
 pub(crate) use self::spec::{cluster, flavor_size, machines, root_volume, template, version_in_use};
 use self::{
     cache::Cache,
     reference::{Reference, Resolved},
 };
+pub(crate) use self::{labelled::in_labels, suitability::check_cloud};
 use crate::error::Error;
 
 /// The most requests that may run lookups concurrently.
@@ -100,7 +101,7 @@ impl Lookups {
             results = known();
         }
         let _permit = self.permit(until).await?;
-        let session = &self.own.with_guest_token(token.clone(), self.described(token, until).await?).with_request_id(request_id);
+        let session = &self.session((token, request_id, deadline), until).await?;
         let open = references.iter().zip(&mut results).filter(|(_, resolved)| resolved.is_none());
         let asked = open.map(|(reference, resolved)| async move {
             let found = reference.resolve(session, until).await?;
@@ -124,6 +125,10 @@ impl Lookups {
         let Some(restricted) = described.application_credential.as_ref().map(|credential| credential.restricted) else { return false };
         let session = self.own.with_guest_token(token.clone(), described).with_request_id(request_id);
         restricted || timeout_at(until, trust::may_list(&session)).await == Ok(Ok(false))
+    }
+
+    async fn session(&self, (token, request_id, _): Requester<'_>, until: Instant) -> Result<Session, Error> {
+        Ok(self.own.with_guest_token(token.clone(), self.described(token, until).await?).with_request_id(request_id))
     }
 
     fn known(&self, token: &Secret, reference: &Reference<'_>) -> Option<Resolved> {
@@ -164,7 +169,7 @@ impl Lookups {
 
 /// Drops the catalog entries that lookups do not use.
 fn trim_catalog(mut token: Token) -> Token {
-    let services = [Target::NOVA, Target::GLANCE, Target::NEUTRON, Target::OCTAVIA];
+    let services = [Target::NOVA, Target::GLANCE, Target::NEUTRON, Target::OCTAVIA, Target::CINDER];
     token.catalog.keep(&services.map(|service| service.kinds).concat());
     token
 }

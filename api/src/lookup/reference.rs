@@ -54,7 +54,7 @@ pub(super) enum Resolved {
     /// A resource whose properties do not matter.
     Exists,
     /// An image, with its version of Kubernetes if it states one.
-    Image { id: String, distro: String, kube_version: Option<KubeVersion> },
+    Image { id: String, distro: String, kube_version: Option<KubeVersion>, has_keepalived: bool },
     /// A network, or a subnet with its address range.
     Network { id: String, range: Option<String> },
     /// A flavor with its root disk size in gigabytes, and its cores and megabytes of RAM.
@@ -158,8 +158,14 @@ impl Reference<'_> {
                 .into(),
             Self::Image(ident) => {
                 let resolved = |image: glance::Image| {
-                    let kube_version = image.kube_version.as_deref().and_then(KubeVersion::parse);
-                    image.os_distro.filter(|distro| !distro.is_empty()).map(|distro| Resolved::Image { id: image.id, distro, kube_version })
+                    let (kube_version, has_keepalived) =
+                        (image.kube_version.as_deref().and_then(KubeVersion::parse), image.has_keepalived());
+                    image.os_distro.filter(|distro| !distro.is_empty()).map(|distro| Resolved::Image {
+                        id: image.id,
+                        distro,
+                        kube_version,
+                        has_keepalived,
+                    })
                 };
                 single(glance::images(session, ident).await?.into_iter().map(resolved))
             }

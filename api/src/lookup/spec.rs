@@ -24,6 +24,7 @@ const ROOT_VOLUME: &str = labels::BOOT_VOLUME_SIZE.name;
 pub(crate) struct Facts {
     /// The image's version of Kubernetes.
     pub(crate) kube_version: Option<KubeVersion>,
+    lacks_keepalived: bool,
     /// The address range of the fixed subnet.
     pub(crate) subnet: Option<String>,
     /// The IDs of the resources that were looked up.
@@ -31,13 +32,22 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
+    /// # Errors
+    /// 400 if the cluster's masters could not run the image.
+    pub(crate) fn check_master_image(&self, cluster: &ClusterSpec) -> Result<(), Error> {
+        let reason = "master_lb_type=keepalived needs an image with that program, and with the property keepalived=true in Glance";
+        if self.lacks_keepalived && labels::uses_keepalived(cluster) { Err(Error::invalid(reason)) } else { Ok(()) }
+    }
+
     /// Collects the results. `flavors` are the names of the workers' and the masters' flavor, which may be one reference.
     fn of(references: &[Reference<'_>], results: Vec<Resolved>, flavors: (Option<&str>, Option<&str>)) -> Self {
         let mut facts = Self::default();
         for (reference, resolved) in references.iter().zip(results) {
             let (ids, id) = (&mut facts.ids, resolved.id());
             match (*reference, resolved) {
-                (Reference::Image(_), Resolved::Image { kube_version, .. }) => (ids.image, facts.kube_version) = (id, kube_version),
+                (Reference::Image(_), Resolved::Image { kube_version, has_keepalived, .. }) => {
+                    (ids.image, facts.kube_version, facts.lacks_keepalived) = (id, kube_version, !has_keepalived);
+                }
                 (Reference::FixedSubnet(_), Resolved::Network { range, .. }) => (ids.fixed_subnet, facts.subnet) = (id, range),
                 (Reference::FixedNetwork(_), _) => ids.fixed_network = id,
                 (Reference::ExternalNetwork(_), _) => ids.external_network = id,

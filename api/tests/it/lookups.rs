@@ -131,6 +131,38 @@ async fn existing_resources_are_accepted_and_image_sets_the_distro() {
 }
 
 #[tokio::test]
+async fn a_cluster_that_the_cloud_cannot_serve_is_refused_with_the_cause() {
+    let mut bed = forgetful().await;
+    bed.server = with_driver(bed.server, "openstack").await;
+    let post = async |path: &str, body: &str| bed.server.post(path, body).at("1.14").send().await;
+    let create = async |labels: Value| post("/v1/clusters", &cluster(json!({"labels": labels}))).await;
+    let body = template(json!({"coe": "kubernetes", "driver": "openstack", "master_lb_enabled": true, "keypair_id": null}));
+    post("/v1/clustertemplates", &body).await.is(201);
+    bed.resources("subnets", |all| (all[0]["cidr"], all[0]["gateway_ip"]) = ("192.0.2.0/24".into(), "192.0.2.1".into()));
+    bed.resources("floatingips", |all| all.push(json!({"id": "f", "floating_ip_address": "203.0.113.9", "floating_network_id": "far"})));
+    bed.resources("providers", |all| all.push(json!({"name": "amphora"})));
+    bed.resources("networks", |all| all.iter_mut().for_each(|network| network["project_id"] = "operator".into()));
+    for (labels, cause) in [
+        (json!({"octavia_provider": "ovn"}), "this cloud's: amphora"),
+        (json!({"master_lb_type": "keepalived"}), "keepalived=true"),
+        (json!({"api_server_fixed_ip": "192.0.2.1"}), "in use"),
+        (json!({"api_server_floating_ip": "203.0.113.9"}), "template's external network"),
+        (json!({"dual_stack": "true"}), "one IPv6 subnet"),
+        (json!({"port_security": "false"}), "turn port security off"),
+    ] {
+        refused(create(labels).await, 400, cause);
+    }
+    bed.cloud.cloud(|cloud| cloud.catalog.retain(|endpoint| ![Service::Octavia, Service::Cinder].contains(&endpoint.service)));
+    bed.resources("images", |all| all.iter_mut().for_each(|image| image["keepalived"] = "True".into()));
+    refused(create(json!({})).await, 400, "master_lb_type=keepalived");
+    refused(create(json!({"master_lb_type": "keepalived", "etcd_volume_size": "1"})).await, 400, "needs Cinder");
+    refused(create(json!({"master_lb_type": "keepalived"})).await, 400, "allowed address pairs");
+    bed.resources("networks", |all| all.iter_mut().for_each(|network| network["port_security_enabled"] = false.into()));
+    refused(create(json!({"master_lb_type": "keepalived"})).await, 400, "has no port security");
+    create(json!({"master_lb_type": "keepalived", "port_security": "false"})).await.is(202);
+}
+
+#[tokio::test]
 async fn a_label_that_names_a_missing_resource_is_refused_in_creations_changes_and_groups() {
     let mut bed = forgetful().await;
     bed.server = with_driver(bed.server, "openstack").await;

@@ -79,6 +79,7 @@ rewrite_etcd_voters() {
 join_masters() {
     local peer address
     await 300 "the API server of another master" find_peer
+    join_keepalived
     # The certificates have this master's addresses, which the cluster's shared configuration lacks.
     run_kubeadm init phase certs all --config "$folder/init.yaml"
     for address in $PREDECESSORS "$ADDRESS"; do ADDRESS=$address remove_etcd_member "$peer"; done
@@ -112,6 +113,7 @@ start_control_plane() {
     clean_up
     install_encryption
     [ -z "$KEYSTONE_AUTH" ] || write_keystone_auth_config
+    [ "$START" = join ] || start_keepalived
     case $START in
     init) run_kubeadm init --config "$folder/init.yaml" --skip-token-print ;;
     join) join_masters ;;

@@ -6,7 +6,7 @@
 # The routes of the built-in pod network. No pod gets an address, because the Node's range changes when it registers again.
 sync_routes_only() {
     # shellcheck disable=SC2317 # sync_pod_routes calls it
-    configure_bridge() { ip address replace "${1%/*}/32" dev "$overlay"; }
+    configure_bridge() { set_overlay_addresses "$@"; }
     sync_pod_routes
 }
 

@@ -26,10 +26,26 @@ start_heartbeat() {
     trap 'kill "$heartbeat" || true' EXIT
 }
 
+has_address() { [ -n "$(ip -o address show to "$1")" ]; }
+
+prepare_ipv6() {
+    local advertisements file=/etc/sysctl.d/99-jeroboam-ipv6.conf
+    need ip6tables
+    advertisements=net/ipv6/conf/$(node_interface)/accept_ra
+    {
+        # With 1, a kernel that forwards would drop its default route and let its address expire. With 0, a daemon handles them.
+        [ "$(<"/proc/sys/$advertisements")" = 0 ] || echo "$advertisements = 2"
+        printf '%s = 1\n' net.ipv6.conf.{all,default}.forwarding net.bridge.bridge-nf-call-ip6tables
+    } >"$file"
+    sysctl -q -p "$file"
+    [ -z "$IPV6_ADDRESS" ] || await 120 "the port's address $IPV6_ADDRESS, which the image must configure," has_address "$IPV6_ADDRESS"
+}
+
 begin_boot() {
     start_heartbeat
     check_image
     prepare_host
+    [ -z "$IPV6_PODS" ] || prepare_ipv6
     # kubeadm's configuration names this directory, in which an image may have patches.
     mkdir -p /etc/kubernetes/patches
 }

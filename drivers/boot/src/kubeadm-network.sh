@@ -11,21 +11,37 @@ overlay_mac() {
     printf '02:6a:%02x:%02x:%02x:%02x' "${octets[@]}"
 }
 
+node_interface() { ip -o -4 address show to "$ADDRESS" | awk '{sub(/@.*/, "", $2); print $2; exit}'; }
+
+# masquerade PROGRAM POD-RANGE
+masquerade() {
+    local rule=(POSTROUTING -s "$2" ! -d "$2" -j MASQUERADE --random-fully)
+    "$1" -w -t nat -C "${rule[@]}" 2>/dev/null || "$1" -w -t nat -A "${rule[@]}"
+}
+
 create_overlay() {
-    local interface masquerade=(POSTROUTING -s "$PODS" ! -d "$PODS" -j MASQUERADE --random-fully)
-    interface=$(ip -o -4 address show to "$ADDRESS" | awk '{print $2; exit}')
+    local interface
+    interface=$(node_interface)
     # The kernel subtracts the VXLAN header from the interface's MTU.
     [ -e "/sys/class/net/$overlay" ] ||
         ip link add "$overlay" address "$(overlay_mac "$ADDRESS")" type vxlan id 1 local "$ADDRESS" dev "$interface" dstport 8472 nolearning
     ip link set "$overlay" up
-    iptables -w -t nat -C "${masquerade[@]}" 2>/dev/null || iptables -w -t nat -A "${masquerade[@]}"
+    masquerade iptables "$PODS"
+    [ -z "${IPV6_PODS:-}" ] || masquerade ip6tables "$IPV6_PODS"
 }
 
-# configure_bridge POD-RANGE: for this node.
-configure_bridge() {
-    local file=/etc/cni/net.d/10-jeroboam.conflist
+# set_overlay_addresses POD-RANGE IPV6-RANGE: the node's own packets to other nodes' pods come from these. IPv6 reserves a range's first.
+set_overlay_addresses() {
     ip address replace "${1%/*}/32" dev "$overlay"
-    ! grep -qsF "\"$1\"" "$file" || return 0
+    [ -z "$2" ] || ip address replace "${2%/*}1/128" dev "$overlay" nodad
+}
+
+# configure_bridge POD-RANGE IPV6-RANGE: for this node.
+configure_bridge() {
+    local file=/etc/cni/net.d/10-jeroboam.conflist ranges
+    ranges=$(printf '[{"subnet": "%s"}],' "$1" ${2:+"$2"})
+    set_overlay_addresses "$@"
+    ! grep -qsF "${ranges%,}" "$file" || return 0
     # A Node that is registered again gets another range, and the bridge would keep its old address.
     ip link delete cni0 2>/dev/null || true
     mkdir -p "${file%/*}"
@@ -33,27 +49,36 @@ configure_bridge() {
     cat >"$file" <<CONFIG
 {"cniVersion": "0.4.0", "name": "pods", "plugins": [
     {"type": "bridge", "bridge": "cni0", "isDefaultGateway": true, "hairpinMode": true, "mtu": $(<"/sys/class/net/$overlay/mtu"),
-     "ipam": {"type": "host-local", "dataDir": "/run/cni-ipam", "subnet": "$1"}},
+     "ipam": {"type": "host-local", "dataDir": "/run/cni-ipam", "ranges": [${ranges%,}]}},
     {"type": "portmap", "capabilities": {"portMappings": true}}
 ]}
 CONFIG
 }
 
-# route_to POD-RANGE NODE-ADDRESS: the range's first address stands for the node on the overlay.
+# route_to POD-RANGE NODE-ADDRESS IPV6-RANGE: the range's first address stands for the node on the overlay.
 route_to() {
     local mac
     mac=$(overlay_mac "$2")
     bridge fdb replace "$mac" dev "$overlay" dst "$2"
     ip neighbour replace "${1%/*}" lladdr "$mac" dev "$overlay" nud permanent
     ip route replace "$1" via "${1%/*}" dev "$overlay" onlink
+    [ -n "$3" ] || return 0
+    ip neighbour replace "fe80::$2" lladdr "$mac" dev "$overlay" nud permanent
+    ip route replace "$3" via "fe80::$2" dev "$overlay"
 }
 
 # A service: systemd restarts it when the watch ends. The route of a removed node is replaced when its range is assigned again.
 sync_pod_routes() {
-    local node range address line='{.metadata.name} {.spec.podCIDR} {.status.addresses[?(@.type=="InternalIP")].address}{"\n"}'
+    local node ranges range ipv6 addresses
+    local line='{.metadata.name}|{.spec.podCIDRs[*]}|{.status.addresses[?(@.type=="InternalIP")].address}{"\n"}'
     create_overlay
-    kubectl --kubeconfig /etc/kubernetes/kubelet.conf get nodes --watch -o "jsonpath=$line" | while read -r node range address _; do
+    kubectl --kubeconfig /etc/kubernetes/kubelet.conf get nodes --watch -o "jsonpath=$line" | while IFS='|' read -r node ranges addresses; do
+        read -r range ipv6 <<<"$ranges"
         [[ $range == */* ]] || continue
-        if [ "$node" = "$(name)" ]; then configure_bridge "$range"; elif [ -n "$address" ]; then route_to "$range" "$address"; fi
+        if [ "$node" = "$(name)" ]; then
+            configure_bridge "$range" "$ipv6"
+        elif [ -n "$addresses" ]; then
+            route_to "$range" "${addresses%% *}" "$ipv6"
+        fi
     done
 }

@@ -95,6 +95,7 @@ pub const JOINED: Scripts = Scripts {
         include_str!("addons.sh"),
         JOINED_NODE,
         include_str!("joined-master.sh"),
+        include_str!("joined-keepalived.sh"),
         include_str!("joined-resume.sh"),
         include_str!("joined-roles.sh"),
         include_str!("joined-restore.sh"),

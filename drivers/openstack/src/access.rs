@@ -66,7 +66,11 @@ impl Step<'_> {
     /// Brings the listener in line with the saved ranges, and ends their change once Octavia has applied it.
     pub(super) async fn update_listener(&mut self) -> Result<(), Error> {
         let config = self.state.require_config()?;
-        let failed = |error| Error::from_openstack("failed to set the load balancer's allowed ranges", &error);
+        let failed = |error: openstack_client::Error| {
+            let message = format!("failed to set the load balancer's allowed ranges: {error}");
+            // A load balancer that is busy responds with 409.
+            if matches!(error.status(), Some(400 | 403 | 501)) { Error::Refused(message) } else { Error::Broken(message) }
+        };
         if limit::with_timeout(limit::LOOK, "update the listener", async { self.set_ranges(config).await.map_err(failed) }).await? {
             super::require(self.state.config.as_mut())?.range_change = None;
         }
@@ -77,7 +81,7 @@ impl Step<'_> {
     async fn set_ranges(&self, config: &Config) -> Result<bool, openstack_client::Error> {
         let id = |role| self.state.ledger.live(&role).and_then(|entry| entry.id.as_deref());
         let is_idle = config.api_sources.is_empty() && config.range_change.is_none();
-        if is_idle || config.balancer.as_ref().is_none_or(|balancer| balancer.is_ovn()) {
+        if is_idle || config.balancer.as_ref().is_none_or(|balancer| balancer.is_ovn() || balancer.is_virtual_ip) {
             return Ok(true);
         }
         let Some((balancer, subnet)) = id(Role::Balancer).zip(id(Role::Subnet)) else { return Ok(false) };
@@ -110,7 +114,10 @@ impl Step<'_> {
         if change.is_none_or(|change| change.operation.as_ref() != Some(&self.state.head.operation)) {
             return Ok(false);
         }
-        let cause = self.update_listener().await.err().map(|error| format!(": {error}")).unwrap_or_default();
+        let cause = match self.update_listener().await {
+            Err(refusal @ Error::Refused(_)) => return Err(refusal),
+            result => result.err().map(|error| format!(": {error}")).unwrap_or_default(),
+        };
         let waits = self.state.require_config()?.range_change.is_some();
         self.state.head.objection = waits.then(|| format!("waiting for the load balancer's listener{cause}"));
         self.save().await.map(|()| waits)

@@ -6,7 +6,7 @@ use drivers_cloud::{
     resources::{self, BARE_METAL, LoadBalancer, Placement},
 };
 use drivers_core::{DesiredCluster, Error};
-use labels::{Label, Labels};
+use labels::Labels;
 use model::{
     cluster::upgrade::relabel,
     driver::{Capabilities, Setting, Subject},
@@ -19,7 +19,10 @@ use model::{
     template::TemplateSpec,
 };
 
-use super::{MAX_NODES, NAME, api_server::ApiServer, definition, describe, forecast, networks, resolve, state::State};
+use super::{
+    MAX_NODES, NAME, api_server::ApiServer, change, control_plane, describe, dual_stack, forecast, kubelet_tls, networks, resolve,
+    state::State,
+};
 
 /// The declaration of the driver `openstack`.
 #[derive(Debug)]
@@ -46,7 +49,9 @@ pub(super) fn check(desired: &DesiredCluster, masters: u32) -> Result<(), Error>
         let group = NodeGroup { name: name.to_owned(), role: ROLE_WORKER.to_owned(), is_default: true, ..NodeGroup::default() };
         resolve::draft(&[], desired, &group, "")?;
     }
-    ApiServer::of(labels, &Options::of(desired)?.api_server).map(drop)
+    let options = Options::of(desired)?;
+    dual_stack::check(desired, &options)?;
+    ApiServer::of(labels, &options.api_server).map(drop)
 }
 
 /// Runs the checks of a node group that need no cloud.
@@ -123,12 +128,6 @@ impl Capabilities for OpenStackCapabilities {
     }
 
     fn check_new_group(&self, subject: Subject<'_>, group: &NodeGroup) -> Result<(), String> {
-        // Releases have accepted Magnum's labels with a warning.
-        let mut own = labels::ALL.iter().filter(|label| label.is_per_group && !label.name.starts_with(labels::EXTRA_NETWORK_NAME.name));
-        let is_set = |label: &Label| label.given(&group.labels).is_some_and(|value| label.given(&subject.cluster.labels) != Some(value));
-        if let Some(Label { name, .. }) = own.find(|label| label.is_dormant(subject.cluster) && is_set(label)) {
-            return Err(format!("the label {name} is newer than this cluster; first set a newer label on it, such as ssh_allowed_cidrs"));
-        }
         check_group(&desired(subject), group).map_err(|error| error.to_string())
     }
 
@@ -143,15 +142,16 @@ impl Capabilities for OpenStackCapabilities {
     fn check_template(&self, subject: Subject<'_>, to: &TemplateSpec) -> Result<(), String> {
         let mut after = desired(Subject { template: to, ..subject });
         relabel(&mut after.spec.labels, subject.template, to, true);
-        // A template without a label must not leave the cluster less protected, nor one with it seem more so.
-        for label in [labels::SSH_ALLOWED_CIDRS, labels::SECRETS_ENCRYPTION] {
-            let new = label.given(&after.spec.labels);
-            if label.given(&subject.cluster.labels) != new && new.is_some() == label.is_dormant(subject.cluster) {
-                return Err(format!("cannot upgrade: the template would change the label {}; update the cluster first", label.name));
+        // A template without a label must not leave the cluster less protected.
+        for label in [labels::SSH_ALLOWED_CIDRS, labels::SECRETS_ENCRYPTION, labels::KUBELET_CERTIFICATES] {
+            if label.applies(subject) && label.given(&subject.cluster.labels).is_some() && label.given(&after.spec.labels).is_none() {
+                return Err(format!("cannot upgrade: the template would remove the label {}; update the cluster first", label.name));
             }
         }
-        definition::keep_api_ranges(&desired(subject), &after, "by a template; update the cluster first")
-            .and_then(|()| definition::check_settings(&desired(subject), &after))
+        change::keep_api_ranges(&desired(subject), &after, "by a template; update the cluster first")
+            .and_then(|()| change::check_settings(&desired(subject), &after))
+            .and_then(|()| control_plane::check_provider(&desired(subject), &after, false))
+            .and_then(|()| kubelet_tls::check_options(&desired(subject), &after, false))
             .map_err(|error| format!("cannot upgrade: {error}"))
     }
 
@@ -160,7 +160,7 @@ impl Capabilities for OpenStackCapabilities {
     }
 
     fn outdated(&self, before: Records<'_>, after: Records<'_>, rows: &[LedgerRow]) -> Result<Vec<Machine>, String> {
-        definition::outdated(&of_records(before), &of_records(after), &decode(rows)?.serving()).map_err(|error| error.to_string())
+        change::outdated(&of_records(before), &of_records(after), &decode(rows)?.serving()).map_err(|error| error.to_string())
     }
 
     fn plan(

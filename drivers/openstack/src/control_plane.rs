@@ -1,4 +1,4 @@
-//! The settings that each master has by itself: the encryption of Secrets, profiling, and further names of the API.
+//! Each master's own settings: the encryption of Secrets, profiling, the check of kubelets, and further names of the API.
 //!
 //! Every master that boots can *read* encrypted Secrets, whatever the labels say, and the key follows from a secret that never changes. So
 //! no restore of a snapshot or of the members makes them unreadable. A master *writes* them only if all others are known to read them.
@@ -12,7 +12,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use super::state::{Machine, Slot, State};
+use super::{
+    kubelet_tls::{self, Level},
+    state::{Machine, Slot, State},
+};
 
 /// With this flag, the user manages the encryption.
 const PROVIDER_FLAG: &str = "encryption-provider-config";
@@ -22,6 +25,8 @@ pub(super) struct ControlPlane {
     pub encrypts: bool,
     pub profiling: bool,
     pub names: Vec<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub verifies_kubelets: bool,
 }
 
 /// Whether the cluster has the safe defaults.
@@ -51,6 +56,7 @@ impl ControlPlane {
         Ok(Some(Self {
             encrypts: chosen.unwrap_or(is_new(desired) && !is_own),
             profiling: CONTROL_PLANE_PROFILING.boolean(labels)?.unwrap_or(!is_new(desired)),
+            verifies_kubelets: kubelet_tls::level(desired)? == Level::Verified,
             names: API_SERVER_CERT_SANS.list(labels)?.into_iter().map(str::to_owned).collect(),
         }))
     }

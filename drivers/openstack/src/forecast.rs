@@ -49,7 +49,8 @@ pub(super) fn servers(
         let missing = if grows { slots::size(group).saturating_sub(staying.len()) } else { 0 };
         let batch = operation.roll.as_ref().map(|roll| roll.batch_max as usize).filter(|max| *max > 0 && known.is_none());
         let batch = if prefix == MASTERS { 1 } else { batch.unwrap_or(usize::MAX) };
-        changes.extend(of_group(desired, group, state, &[leaving, failed].concat(), (missing, batch))?);
+        let avoids_zones = known.is_some() || (prefix != MASTERS && !matches!(kind, Kind::ClusterUpgrade | Kind::ClusterChange));
+        changes.extend(of_group(desired, group, state, &[leaving, failed].concat(), (missing, batch), avoids_zones)?);
     }
     Ok(changes)
 }
@@ -61,6 +62,7 @@ fn of_group(
     state: &State,
     leaving: &[&Slot],
     (missing, batch): (usize, usize),
+    avoids_zones: bool,
 ) -> Result<Vec<ServerChange>, Error> {
     let (prefix, mut machine) = (slots::prefix(group), resolve::draft(&[], desired, group, "")?);
     let counts = |slot: &&Slot| slot.is_master() || !slot.has_failed();
@@ -68,6 +70,9 @@ fn of_group(
     let node = &mut machine.node;
     node.flavor =
         state.slots.values().map(|slot| &slot.machine.node.flavor).find(|known| known.id == node.flavor.id).unwrap_or(&node.flavor).clone();
+    if avoids_zones {
+        spread.avoid(state, &node.flavor.id);
+    }
     let mut indexes = state.head.next_index.get(&prefix).copied().unwrap_or_default()..;
     let change = |old: Option<&Slot>, new: Option<Server>| ServerChange {
         group: group.name.clone(),

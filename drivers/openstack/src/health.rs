@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     api::Api,
-    audit, definition,
+    audit, change,
     progress::summary,
     state::{self, Boot, HEAD, Head, Slot, State},
     step::Step,
@@ -50,7 +50,7 @@ pub(super) async fn condition(epoch: Option<u64>, desired: &DesiredCluster) -> R
 }
 
 impl State {
-    fn note(&mut self, key: &str, finding: Option<String>) {
+    pub(super) fn note(&mut self, key: &str, finding: Option<String>) {
         match finding {
             Some(finding) => self.head.findings.insert(key.to_owned(), finding),
             None => self.head.findings.remove(key),
@@ -88,7 +88,7 @@ impl Step<'_> {
         }
         let crowded = summary(inspection.on_one_host.iter().map(NodeId::name), ", ");
         self.state.note("warning.placement", (!crowded.is_empty()).then(|| format!("{crowded} run on one host; replace all but one")));
-        self.state.note(model::cluster::change::DIVERGENCE, definition::divergence(self.desired, &self.state));
+        self.state.note(model::cluster::change::DIVERGENCE, change::divergence(self.desired, &self.state));
         let updated = updated.and(self.check_network_policies(api).await);
         let is_booting = self.state.masters().any(|slot| slot.boot == Boot::Waiting);
         let failure = match api {

@@ -6,7 +6,10 @@ use labels::Flag;
 use model::nodegroup::NodeGroup;
 use serde_json::{Value, json};
 
-use super::state::{Config, Slot};
+use super::{
+    kubelet_tls,
+    state::{Config, Slot},
+};
 
 pub(super) const DEFAULT_REGISTRY: &str = "registry.k8s.io";
 const API_VERSION: &str = "kubeadm.k8s.io/v1beta4";
@@ -33,6 +36,11 @@ fn arguments(flags: &[Flag], further: &[(&str, &str)]) -> Value {
         .chain(further.iter().copied().filter(|(_, value)| !value.is_empty()))
         .map(|(name, value)| json!({"name": name, "value": value}))
         .collect()
+}
+
+/// Kubernetes lists the primary family first.
+fn families(ipv4: &str, ipv6: Option<&String>) -> String {
+    ipv6.map_or_else(|| ipv4.to_owned(), |ipv6| format!("{ipv4},{ipv6}"))
 }
 
 fn documents(documents: &[Value]) -> String {
@@ -74,12 +82,15 @@ impl Configuration<'_> {
             ("profiling", if is_off { "false" } else { "" })
         };
         let signer = ("cluster-signing-cert-file", "/etc/kubernetes/pki/signer.crt");
+        let kubelet_ca = if own.is_some_and(|own| own.verifies_kubelets) { "/etc/kubernetes/pki/ca.crt" } else { "" };
+        let (pods, services) = self.config.dual_stack.as_ref().map(|ipv6| (&ipv6.pods, &ipv6.services)).unzip();
         let mut cluster = json!({
             "apiVersion": API_VERSION, "kind": "ClusterConfiguration", "clusterName": self.cluster, "kubernetesVersion": self.version,
             "controlPlaneEndpoint": format!("{}:{}", self.endpoint, self.config.api_port),
             "imageRepository": if options.registry.is_empty() { DEFAULT_REGISTRY } else { &options.registry },
-            "encryptionAlgorithm": "ECDSA-P256", "networking": {"podSubnet": options.pods, "serviceSubnet": options.services},
-            "apiServer": {"extraArgs": arguments(&api_server, &[("profiling", "false")])},
+            "encryptionAlgorithm": "ECDSA-P256",
+            "networking": {"podSubnet": families(&options.pods, pods), "serviceSubnet": families(&options.services, services)},
+            "apiServer": {"extraArgs": arguments(&api_server, &[("profiling", "false"), (kubelet_tls::CA_FLAG, kubelet_ca)])},
             "controllerManager": {"extraArgs": arguments(&options.controller_manager, &[signer, profiling(&options.controller_manager)])},
             "scheduler": {"extraArgs": arguments(&options.scheduler, &[profiling(&options.scheduler)])},
         });
@@ -111,11 +122,15 @@ impl Configuration<'_> {
             labels = format!("topology.kubernetes.io/zone={zone},{labels}").trim_end_matches(',').to_owned();
         }
         let provider_id = format!("openstack:///{}", self.slot.server.as_deref().unwrap_or_default());
+        let addresses = families(self.slot.addresses.fixed.as_deref().unwrap_or_default(), self.slot.addresses.ipv6.as_ref());
+        let [certificate, key] = kubelet_tls::flags(&self.config.options);
         let own = [
             ("node-labels", labels.as_str()),
             ("register-with-taints", taints.as_str()),
-            ("node-ip", self.slot.addresses.fixed.as_deref().unwrap_or_default()),
+            ("node-ip", &addresses),
             ("provider-id", &provider_id),
+            certificate,
+            key,
         ];
         let registration = json!({
             "name": self.slot.name(), "criSocket": "unix:///run/containerd/containerd.sock", "ignorePreflightErrors": IGNORED_CHECKS,

@@ -8,7 +8,7 @@
 //! `kubeadm`), and reports the result the same way. After that it contacts the members only during a CA rotation (`rotation`). A poll
 //! makes no call to the cloud: Kubernetes tells whether a node is alive. [`scaling`] translates for the cluster autoscaler.
 //!
-//! A change replaces the nodes whose `definition` differs from its target, and `forecast` predicts that for dry runs. Snapshots of etcd go
+//! A `change` replaces the nodes whose `definition` differs from its target, and `forecast` predicts that for dry runs. Snapshots of etcd go
 //! through the cluster's API (`api`) to the operator's `store` (`snapshot`), and from there to a new first master on the join route.
 //!
 //! A master's server is given up only in `masters`, and `succession` has its states until the next one has booted. Between operations,
@@ -27,16 +27,20 @@ mod api_server;
 mod audit;
 mod caches;
 mod capabilities;
+mod change;
 mod cleanup;
 mod control_plane;
 mod definition;
 mod describe;
 mod downloads;
+mod dual_stack;
 mod edit;
 mod forecast;
 mod health;
 mod join;
+mod keepalived;
 mod kubeadm;
+mod kubelet_tls;
 mod masters;
 mod members;
 mod networks;
@@ -349,7 +353,7 @@ impl Nodes for OpenStack {
     }
 
     async fn check_changed(&self, cluster: &DesiredCluster) -> Result<(), Error> {
-        definition::check_masters(cluster, &owner::read(cluster).await?)
+        change::check_masters(cluster, &owner::read(cluster).await?)
     }
 
     async fn publish_settings(&self, cluster: &DesiredCluster) -> Result<(), Error> {

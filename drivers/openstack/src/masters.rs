@@ -52,6 +52,7 @@ impl Step<'_> {
         };
         if let Some(own) = &mut machine.control_plane {
             own.encrypts &= self.state.without_secrets_key().all(|slot| Some(&slot.id) == replaced);
+            own.verifies_kubelets &= self.state.with_unsigned_kubelet().all(|slot| Some(&slot.id) == replaced);
         }
         Ok(machine)
     }

@@ -5,7 +5,7 @@ use drivers_core::{DesiredCluster, Error};
 use infrastructure::spec::{Balancer, ExtraPort, Network, Node};
 use labels::{
     API_SERVER_FIXED_IP, API_SERVER_FLOATING_IP, EXTRA_NETWORK_PORT_TYPE, EXTRA_SECURITY_GROUPS, Label, Labels, MASTER_LB_FLAVOR,
-    MASTER_LB_FLOATING_IP_ENABLED, PORT_SECURITY, SSH_ALLOWED_CIDRS,
+    MASTER_LB_FLOATING_IP_ENABLED, MASTER_LB_TYPE, PORT_SECURITY, SSH_ALLOWED_CIDRS,
 };
 use openstack_client::{Collection, Session, neutron};
 use serde_json::Value;
@@ -21,7 +21,7 @@ pub(super) fn has_port_security(desired: &DesiredCluster) -> bool {
 }
 
 /// Fails if one of `dependent` is set, although the cluster `lacks` something that it needs.
-fn require(labels: &Labels, dependent: &[Label], (lacks, need): (bool, &str)) -> Result<(), Error> {
+pub(super) fn require(labels: &Labels, dependent: &[Label], (lacks, need): (bool, &str)) -> Result<(), Error> {
     let given = dependent.iter().find(|label| lacks && label.given(labels).is_some());
     given.map_or(Ok(()), |label| Err(Error::Refused(format!("the label {} needs {need}", label.name))))
 }
@@ -31,6 +31,8 @@ pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
     let (spec, labels, is_open) = (&desired.spec, &labels::active(&desired.spec, &desired.spec.labels), !has_port_security(desired));
     let is_private = MASTER_LB_FLOATING_IP_ENABLED.boolean(labels)? == Some(false);
     require(labels, &[API_SERVER_FLOATING_IP, API_SERVER_FIXED_IP, MASTER_LB_FLAVOR], (!spec.master_lb_enabled, "master_lb_enabled"))?;
+    require(labels, &[MASTER_LB_TYPE], (labels::uses_keepalived(spec) && !spec.master_lb_enabled, "master_lb_enabled"))?;
+    require(labels, &[MASTER_LB_FLAVOR], (labels::uses_keepalived(spec), "master_lb_type=octavia"))?;
     require(labels, &[API_SERVER_FLOATING_IP], (is_private, "master_lb_floating_ip_enabled"))?;
     require(
         labels,
@@ -53,11 +55,11 @@ pub(super) fn draft_ports(desired: &DesiredCluster, labels: &Labels, node: &mut 
     Ok(())
 }
 
-fn id(resource: &Value) -> String {
+pub(super) fn id(resource: &Value) -> String {
     resource["id"].as_str().unwrap_or_default().to_owned()
 }
 
-async fn find(session: &Session, collection: Collection, kind: &str, ident: &str) -> Result<Value, Error> {
+pub(super) async fn find(session: &Session, collection: Collection, kind: &str, ident: &str) -> Result<Value, Error> {
     only(kind, ident, collection.named(session, ident).await.map_err(failed(&format!("the {kind}")))?)
 }
 
@@ -112,6 +114,7 @@ pub(super) async fn balancer(session: &Session, desired: &DesiredCluster, allowe
         allowed_cidrs,
         flavor,
         borrowed_address,
+        is_virtual_ip: labels::uses_keepalived(spec),
     }))
 }
 

@@ -58,7 +58,7 @@ impl State {
             entry.is_leaving() && entry.role == *role && (is_own_server || now_ms < entry.changed_ms.saturating_add(STUCK_AFTER_MS))
         };
         match (role, role.node()) {
-            (Role::Balancer | Role::BalancerAddress, _) => {
+            (Role::Balancer | Role::VirtualIp | Role::BalancerAddress, _) => {
                 self.masters().any(|slot| slot.operation == self.head.operation && !slot.has_failed() && !self.is_permanent(slot))
             }
             (_, Some(node)) => self.slots.get(node).is_some_and(is_awaited) || self.ledger.entries().any(is_being_deleted),
@@ -149,6 +149,7 @@ impl State {
 /// A pass that could not read an address reports none.
 fn keep_known(known: &mut infrastructure::Addresses, seen: &infrastructure::Addresses) {
     known.fixed = seen.fixed.clone().or(known.fixed.take());
+    known.ipv6 = seen.ipv6.clone().or(known.ipv6.take());
     known.floating = seen.floating.clone().or(known.floating.take());
 }
 

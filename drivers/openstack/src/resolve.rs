@@ -19,7 +19,7 @@ use super::{
     NAME, Settings, access,
     api_server::ApiServer,
     control_plane::ControlPlane,
-    definition, networks,
+    definition, dual_stack, kubelet_tls, networks,
     state::{Config, Machine},
     zones,
 };
@@ -65,13 +65,15 @@ pub(super) async fn config(
         if known_key.is_some() { Ok(known_key) } else { public_key(session, desired).await }
     });
     let (external_network, (network, lacks_dhcp)) = (external?, network?);
+    let dual_stack = dual_stack::resolve(session, desired, &network).await?;
     let (volume_zones, options) = (services::optional(zones).map_err(failed("Cinder's zones"))?.unwrap_or_default(), Options::of(desired)?);
     let catalog = cloud.addons.with_external_grpc(settings.autoscaler_address.clone());
     let addons = catalog.plan(desired, cloud, &options.pods, &volume_zones)?;
     Ok(Config {
         external_network,
         network,
-        lacks_dhcp,
+        lacks_dhcp: lacks_dhcp || dual_stack.as_ref().is_some_and(|ipv6| ipv6.lacks_dhcp),
+        dual_stack,
         range_change: None,
         api_port: api_port(desired)?,
         api_sources,
@@ -175,6 +177,9 @@ pub(super) async fn machine(
     let flavor = flavor.map_err(failed("the flavor"))?.ok_or_else(missing)?;
     let image = only("image", image, images.map_err(failed("the image"))?)?;
     check_fit(&flavor, &image, &machine.node)?;
+    if machine.node.tier == Tier::Masters && config.uses_keepalived() && !image.has_keepalived() {
+        return Err(Error::Refused(format!("the masters need keepalived, but the image {} lacks the property keepalived=true", image.id)));
+    }
     (machine.node.flavor, machine.node.image) = (Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram }, image.id);
     machine.node.config_drive |= config.lacks_dhcp;
     networks::resolve_ports(session, &mut machine.node).await?;
@@ -222,6 +227,7 @@ pub(super) fn draft(volume_zones: &[String], desired: &DesiredCluster, group: &N
         policy: placement.policy.map(str::to_owned),
         kube_tag: if is_master { kubeadm::version(&spec.labels)? } else { String::new() },
         is_spread,
+        has_signed_kubelet: kubelet_tls::is_certain(desired),
         control_plane: if is_master { ControlPlane::of(desired)? } else { None },
         definition: Some(definition::of(desired, group)),
         registration: if is_master { None } else { Some([node_labels::labels(group)?, node_labels::taints(group)?]) },

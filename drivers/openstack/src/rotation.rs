@@ -32,7 +32,7 @@ use super::{
     OpenStack, Settings,
     api::Api,
     join::MAX_WRITES,
-    members,
+    kubelet_tls, members,
     owner::Owner,
     progress::{Verdict, summary},
     restarts, script,
@@ -271,6 +271,7 @@ async fn render(
     let (phase, mut files) = (rotation.phase(), Vec::new());
     let commands = if rotation.is_switching {
         files.extend(script::credentials(new, slot, now_ms)?);
+        files.push(kubelet_tls::file(new, slot, now_ms)?);
         files.push(("ca.crt", new.certificate_pem().to_owned()));
         if slot.is_master() {
             files.extend(script::keys(desired).await?.remove(script::FRONT_PROXY_KEY).map(|key| (script::FRONT_PROXY_KEY, key)));
@@ -282,6 +283,10 @@ async fn render(
         // Anyone with a copy of the node's secret can fetch this phase.
         if !(slot.is_master() && rotation.masters_have_key) {
             files.extend(script::credentials(&signer, slot, now_ms)?);
+        }
+        // The node may have switched in a failed rotation, or its certificate may have expired with the CA.
+        if !rotation.masters_have_key || rotation.renewed.is_some() {
+            files.push(kubelet_tls::file(&signer, slot, now_ms)?);
         }
         files.push(("ca.crt", format!("{certificate}\n{}", new.certificate_pem())));
         // A node from an earlier release has no other way to get these.

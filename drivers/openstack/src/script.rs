@@ -13,7 +13,9 @@ use super::{
     api_server::AUDIT_POLICY,
     control_plane,
     join::LIFETIME,
+    keepalived,
     kubeadm::Configuration,
+    kubelet_tls,
     state::{self, Slot, State},
     trust,
 };
@@ -77,11 +79,13 @@ pub(super) async fn render(
         files.push(hold("addons", &config.addons.manifest_for(version)));
         files.extend(config.api_server.audit_policy().map(|policy| hold(AUDIT_POLICY, &policy)));
         files.extend([hold("init.yaml", &kubeadm.init(false)?), hold("shared.yaml", &kubeadm.init(true)?)]);
+        files.extend(keepalived::configuration(config, slot, &endpoint).map(|file| hold("keepalived.template", &file)));
         if state.restoring().is_some() {
             files.push(hold("restore.yaml", &kubeadm.restore()?));
         }
     }
-    files.extend(credentials(&authority, slot, store.wall_ms())?.iter().map(|(name, text)| hold(name, text)));
+    let serving = kubelet_tls::file(&authority, slot, store.wall_ms())?;
+    files.extend(credentials(&authority, slot, store.wall_ms())?.iter().chain([&serving]).map(|(name, text)| hold(name, text)));
     let trust = if slot.is_master() && config.needs_trust { store.trust(desired.id).await? } else { None };
     let own = [
         ("CLUSTER", cluster.clone()),
@@ -119,6 +123,8 @@ fn settings(state: &State, slot: &Slot) -> Result<Vec<(&'static str, String)>, E
         (true, false) => "join",
     };
     let [http_proxy, https_proxy, no_proxy] = config.proxies.clone();
+    let ipv6 = config.dual_stack.as_ref();
+    let no_proxy = ipv6.map(|ipv6| format!("{},{},", ipv6.pods, ipv6.services)).unwrap_or_default() + &no_proxy;
     Ok(vec![
         ("PREFIX", slot.id.group.clone()),
         ("NUMBER", slot.id.index.to_string()),
@@ -131,6 +137,8 @@ fn settings(state: &State, slot: &Slot) -> Result<Vec<(&'static str, String)>, E
         ("BALANCER", state.head.balancer.fixed.clone().unwrap_or_default()),
         ("API_PORT", config.api_port.to_string()),
         ("PODS", config.options.pods.clone()),
+        ("IPV6_PODS", ipv6.map(|ipv6| ipv6.pods.clone()).unwrap_or_default()),
+        ("IPV6_ADDRESS", slot.addresses.ipv6.clone().unwrap_or_default()),
         ("PROXY", http_proxy),
         ("PROXY_TLS", https_proxy),
         ("PROXY_NOT", no_proxy),

@@ -13,6 +13,7 @@ use super::{
     state::{Boot, Config, Slot, State},
 };
 
+const VRRP: &str = "112";
 const NODE_PORTS: (u16, u16) = (30_000, 32_767);
 /// The masters' ports that workers use: the kubelet, VXLAN, Cilium's health checks and Hubble, and Calico's Typha and VXLAN.
 const FROM_WORKERS: [(&str, u16); 6] = [("tcp", 10_250), ("udp", 8472), ("tcp", 4240), ("tcp", 4244), ("tcp", 5473), ("udp", 4789)];
@@ -23,6 +24,7 @@ pub(super) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Sp
     Spec {
         external_network: config.external_network.clone(),
         network: config.network.clone(),
+        ipv6_subnet: config.dual_stack.as_ref().map(|ipv6| ipv6.subnet.clone()),
         port_security: networks::has_port_security(desired),
         rules: rules(config, &access::ssh_sources(desired)),
         balancer: config.balancer.clone(),
@@ -44,13 +46,21 @@ pub(super) fn paused_while_idle(state: &State) -> impl Iterator<Item = Role> {
     state.slots.values().filter(move |slot| slot.boot != Boot::Waiting || !has_begun(slot)).flat_map(|slot| Role::of_node(&slot.id))
 }
 
-/// Workers never reach etcd.
+fn over_ipv6(rule: &Rule) -> Option<Rule> {
+    let source = match &rule.source {
+        Source::Tier(tier) => Source::Ipv6Tier(*tier),
+        Source::Cidr(range) if range == ANYWHERE => Source::Cidr("::/0".to_owned()),
+        _ => return None,
+    };
+    Some(Rule { source, ..*rule })
+}
+
+/// Workers never reach etcd. SSH and the API are open only over IPv4.
 fn rules(config: &Config, ssh_sources: &[String]) -> Vec<Rule> {
     let rule = |tier, protocol, ports, source| Rule { tier, protocol, ports, source };
     let (anywhere, mut rules) = (|| Source::Cidr(ANYWHERE.to_owned()), Vec::new());
     for tier in [Tier::Masters, Tier::Workers] {
         rules.push(rule(tier, "icmp", None, anywhere()));
-        rules.extend(ssh_sources.iter().map(|range| rule(tier, "tcp", Some((22, 22)), Source::Cidr(range.clone()))));
         for protocol in ["tcp", "udp"] {
             rules.extend([rule(tier, protocol, Some(NODE_PORTS), anywhere()), rule(tier, protocol, None, Source::Tier(Tier::Masters))]);
         }
@@ -60,6 +70,13 @@ fn rules(config: &Config, ssh_sources: &[String]) -> Vec<Rule> {
         rules.extend(sources.map(|source| rule(Tier::Workers, protocol, None, source)));
     }
     rules.extend(FROM_WORKERS.map(|(protocol, port)| rule(Tier::Masters, protocol, Some((port, port)), Source::Tier(Tier::Workers))));
+    if config.dual_stack.is_some() {
+        rules.extend(Vec::from_iter(rules.iter().filter_map(over_ipv6)));
+    }
+    for tier in [Tier::Masters, Tier::Workers] {
+        rules.extend(ssh_sources.iter().map(|range| rule(tier, "tcp", Some((22, 22)), Source::Cidr(range.clone()))));
+    }
+    rules.extend(config.uses_keepalived().then(|| rule(Tier::Masters, VRRP, None, Source::Tier(Tier::Masters))));
     let listed = config.api_sources.iter().cloned().map(Source::Cidr);
     let sources = listed.chain([if config.api_sources.is_empty() { anywhere() } else { Source::Subnet }]);
     rules.extend(sources.map(|source| rule(Tier::Masters, "tcp", Some((config.api_port, config.api_port)), source)));

@@ -14,8 +14,8 @@ use model::ledger::{LedgerRow, TOKEN_PREFIX, TUNNEL};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
-    access::RangeChange, api_server::ApiServer, audit::Audit, control_plane::ControlPlane, succession::Former, upkeep::Upkeep,
-    zones::Avoided,
+    access::RangeChange, api_server::ApiServer, audit::Audit, control_plane::ControlPlane, dual_stack::DualStack, succession::Former,
+    upkeep::Upkeep, zones::Avoided,
 };
 
 pub(super) const HEAD: &str = "head";
@@ -168,6 +168,8 @@ pub(super) struct Config {
     pub network: Network,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_dhcp: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dual_stack: Option<DualStack>,
     pub api_port: u16,
     /// The ranges beside the nodes' subnet that may reach the API; empty if all may.
     pub api_sources: Vec<String>,
@@ -194,6 +196,12 @@ pub(super) struct Config {
     /// Meanwhile, the [definition](Machine::definition) of a master whose boot proves the present options.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<String>,
+}
+
+impl Config {
+    pub(super) fn uses_keepalived(&self) -> bool {
+        self.balancer.as_ref().is_some_and(|balancer| balancer.is_virtual_ip)
+    }
 }
 
 /// The result of a node's boot.
@@ -227,6 +235,9 @@ pub(super) struct Machine {
     pub is_spread: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub control_plane: Option<ControlPlane>,
+    /// Whether the cluster's CA is known to sign its kubelet's serving certificate.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_signed_kubelet: bool,
 }
 
 /// One intended node. A worker's slot is replaced by another; a master keeps its slot and gets a new server.

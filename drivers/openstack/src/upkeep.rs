@@ -3,7 +3,7 @@
 //! It deletes no node that has booted, and builds no server but that of a master whose predecessor an operation has deleted.
 
 use drivers_core::{DesiredCluster, Error, limit};
-use infrastructure::{Change, Entry, Reconciler, Role, State as EntryState};
+use infrastructure::{Change, Entry, Reconciler, State as EntryState};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -19,8 +19,8 @@ use super::{
 const QUICK_ROUNDS: u32 = 30;
 const BACKOFF_MS: u64 = 10_000;
 const MAX_BACKOFF_MS: u64 = 3_600_000;
-/// A load balancer that could not be created again gets new attempts after this many rounds.
-const BALANCER_ROUNDS: u32 = 20;
+/// A resource that could not be created again gets new attempts after this many rounds.
+const RETRY_ROUNDS: u32 = 20;
 /// The most passes of one round.
 const MAX_PASSES: usize = 4;
 
@@ -99,10 +99,11 @@ impl Step<'_> {
         let has_dropped = self.drop_unbuilt_masters().await;
         let (spec, rounds) = (self.spec_of(&self.state)?, self.state.head.upkeep.map_or(0, |upkeep| upkeep.rounds));
         let inspection = Reconciler::new(&self.session, &self.cluster).repair(&spec, &self.state.ledger, self.now_ms).await;
-        if inspection.lacks_balancer && rounds.is_multiple_of(BALANCER_ROUNDS) {
-            self.state.change(self.now_ms, &[Change::Retry(Role::Balancer)])?;
+        if rounds.is_multiple_of(RETRY_ROUNDS) {
+            self.state.change(self.now_ms, &Vec::from_iter(inspection.missing.iter().cloned().map(Change::Retry)))?;
         }
-        let has_work = has_dropped || inspection.lacks_balancer || self.state.is_unfinished(self.now_ms);
+        self.follow_ipv6_subnet(&inspection).await?;
+        let has_work = has_dropped || !inspection.missing.is_empty() || self.state.is_unfinished(self.now_ms);
         if has_work || self.state.ledger.entries().any(|entry| entry.state == EntryState::Abandoned) {
             self.finish_work().await?;
         }

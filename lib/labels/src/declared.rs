@@ -51,6 +51,16 @@ declare! {
 
     /// The range of the cluster's own subnet.
     FIXED_SUBNET_CIDR = "fixed_subnet_cidr", Network(8, 29), Cloud, Fixed, default: Some("10.0.0.0/24"), condition: Some(OWN_NETWORK);
+    /// Gives nodes and pods an IPv6 address beside their IPv4 address, and lets Services have both.
+    DUAL_STACK = "dual_stack", Boolean, OpenStack, Fixed, default: Some("false"), since: 19;
+    /// The range of the cluster's own IPv6 subnet.
+    FIXED_SUBNET_IPV6_CIDR = "fixed_subnet_ipv6_cidr", Ipv6Network(64, 64), OpenStack, Fixed, default: Some("fd00:10::/64"), since: 19;
+    /// Neutron's subnet pool for that range, by name or ID, in place of `fixed_subnet_ipv6_cidr`.
+    FIXED_SUBNET_IPV6_POOL = "fixed_subnet_ipv6_pool", Name, OpenStack, Fixed, since: 19;
+    /// The IPv6 pod range. Each node takes a /64.
+    POD_IPV6_CIDR = "pod_ipv6_cidr", Ipv6Network(48, 52), OpenStack, Fixed, default: Some("fd00:10:100::/48"), since: 19;
+    /// The IPv6 range of Services.
+    SERVICE_IPV6_CIDR = "service_ipv6_cidr", Ipv6Network(108, 120), OpenStack, Fixed, default: Some("fd00:10:254::/112"), since: 19;
     /// If false, the nodes get no security groups, for a `fixed_network` without port security. Nothing then filters their traffic.
     PORT_SECURITY = "port_security", Boolean, OpenStack, Fixed, default: Some("true"), since: 18;
     /// Gives each worker a further port on each of these networks, by name or ID.
@@ -62,7 +72,7 @@ declare! {
     /// Further security groups for the workers' ports, by name or ID.
     EXTRA_SECURITY_GROUPS = "extra_security_groups", Names(8), OpenStack, Workers, is_per_group: true, since: 18;
     /// The networks that may reach the nodes' SSH port. By default all may if the cluster has a key pair, and otherwise none.
-    SSH_ALLOWED_CIDRS = "ssh_allowed_cidrs", NetworksOrNone, OpenStack, Live, if_ignored: Refuse, since: 18;
+    SSH_ALLOWED_CIDRS = "ssh_allowed_cidrs", NetworksOrNone, OpenStack, Live, since: 18;
     /// The pod range, with any network driver.
     FLANNEL_NETWORK_CIDR = "flannel_network_cidr", Network(8, 24), CloudKubernetes, FixedRange,
         default: Some("10.100.0.0/16"), condition: Some(NO_POOL);
@@ -84,6 +94,8 @@ declare! {
     API_SERVER_FIXED_IP = "api_server_fixed_ip", Address, OpenStack, Fixed, since: 18;
     /// Further names in the API's certificate.
     API_SERVER_CERT_SANS = "api_server_cert_sans", Hosts, OpenStack, Masters, since: 18;
+    /// Serves the API's address by a load balancer of Octavia, or by keepalived on the masters.
+    MASTER_LB_TYPE = "master_lb_type", Choice(&["octavia", "keepalived"]), OpenStack, Fixed, default: Some("octavia"), since: 19;
     /// Octavia's flavor for the API's load balancer, by name or ID.
     MASTER_LB_FLAVOR = "master_lb_flavor", Name, OpenStack, Fixed, since: 18;
     /// Octavia's provider; by default the cloud's.
@@ -108,7 +120,9 @@ declare! {
     /// Admission plugins to enable besides the defaults and `NodeRestriction`.
     ADMISSION_CONTROL_LIST = "admission_control_list", Plugins, CloudKubernetes, Masters, if_ignored: Refuse;
     /// Encrypts Secrets before they are written to etcd. New clusters do so by default.
-    SECRETS_ENCRYPTION = "secrets_encryption", Boolean, OpenStack, Masters, if_ignored: Refuse, since: 18;
+    SECRETS_ENCRYPTION = "secrets_encryption", Boolean, OpenStack, Masters, since: 18;
+    /// With `signed`, the cluster's CA signs the kubelets' serving certificates. With `verified`, the default of new clusters, the API server requires that.
+    KUBELET_CERTIFICATES = "kubelet_certificates", Choice(&["signed", "verified"]), OpenStack, Masters, since: 19;
     /// Lets the controller manager and the scheduler serve profiles. In new clusters they do not by default.
     CONTROL_PLANE_PROFILING = "control_plane_profiling", Boolean, OpenStack, Masters, since: 18;
 
@@ -215,8 +229,9 @@ const AFFINITIES: &[&str] = &["soft-anti-affinity", "anti-affinity", "soft-affin
 const ALGORITHMS: &[&str] = &["ROUND_ROBIN", "LEAST_CONNECTIONS", "SOURCE_IP", "SOURCE_IP_PORT"];
 
 const OWN_NETWORK: Condition = ("without `fixed_network`", |subject| subject.cluster.fixed_network.is_none());
-const BALANCERS: Condition = ("with `master_lb_enabled` or `cloud_provider_enabled`", |Subject { cluster, template }| {
-    cluster.master_lb_enabled || (template.coe == "kubernetes" && CLOUD_PROVIDER_ENABLED.is_on(&cluster.labels))
+const BALANCERS: Condition = ("with `master_lb_enabled` on Octavia, or `cloud_provider_enabled`", |Subject { cluster, template }| {
+    (cluster.master_lb_enabled && !crate::uses_keepalived(cluster))
+        || (template.coe == "kubernetes" && CLOUD_PROVIDER_ENABLED.is_on(&cluster.labels))
 });
 const OIDC: Condition = ("with `oidc_issuer_url`", |subject| OIDC_ISSUER_URL.given(&subject.cluster.labels).is_some());
 const AUDIT: Condition = ("with `audit_log_enabled`", |subject| AUDIT_LOG_ENABLED.is_on(&subject.cluster.labels));

@@ -11,7 +11,7 @@ use derive_more::Display;
 use model::{
     cluster::{brake::MaxUnhealthy, skew::KubeVersion, window::Window},
     defaults,
-    network::{self, Cidr},
+    network::{self, Cidr, Ipv6Cidr},
 };
 
 /// Each one becomes a rule of a security group.
@@ -46,6 +46,8 @@ pub enum Kind {
     Choice(&'static [&'static str]),
     #[display("an IPv4 CIDR with a prefix length from {_0} to {_1}, such as 10.100.0.0/16")]
     Network(u8, u8),
+    #[display("a global or unique local IPv6 CIDR with a prefix length {}", if _0 == _1 { format!("of {_0}") } else { format!("from {_0} to {_1}") })]
+    Ipv6Network(u8, u8),
     #[display("1 to {MAX_CIDRS} IPv4 CIDRs, separated by commas")]
     Networks,
     #[display("none, or 1 to {MAX_CIDRS} IPv4 CIDRs, separated by commas")]
@@ -83,6 +85,7 @@ impl Kind {
             Self::Share => MaxUnhealthy::parse(text).is_some(),
             Self::Choice(values) => values.contains(&text),
             Self::Network(min, max) => network::parse(text).is_some_and(|cidr| (min..=max).contains(&cidr.prefix_len())),
+            Self::Ipv6Network(min, max) => ipv6_cidr(text).is_some_and(|cidr| (min..=max).contains(&cidr.prefix_len())),
             Self::Networks => cidrs(text).is_some(),
             Self::NetworksOrNone => text == "none" || cidrs(text).is_some(),
             Self::Address => text.parse::<Ipv4Addr>().is_ok(),
@@ -129,6 +132,12 @@ pub fn resource(item: &str) -> Option<(&str, u32)> {
     let (name, amount) = item.split_once([':', '='])?;
     let (domain, rest) = name.split_once('/')?;
     (is_dns_name(domain) && !rest.is_empty() && consists_of(rest, "-_.")).then_some((name, amount.parse().ok()?))
+}
+
+/// Parses [`Kind::Ipv6Network`].
+pub(crate) fn ipv6_cidr(text: &str) -> Option<Ipv6Cidr> {
+    let cidr = text.parse::<Ipv6Cidr>().ok()?.trunc();
+    (cidr.addr().is_unique_local() || (0x2000..0x4000).contains(&cidr.addr().segments()[0])).then_some(cidr)
 }
 
 /// Parses [`Kind::Networks`].

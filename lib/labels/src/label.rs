@@ -7,10 +7,10 @@ use model::{
     cluster::ClusterSpec,
     defaults,
     driver::Subject,
-    network::{self, Cidr},
+    network::{self, Cidr, Ipv6Cidr},
 };
 
-use crate::kind::{Kind, items};
+use crate::kind::{Kind, ipv6_cidr, items};
 
 /// The labels of a cluster, template or node group.
 pub type Labels = BTreeMap<String, String>;
@@ -146,6 +146,11 @@ impl Label {
     /// Reads a CIDR, which must be set or have a default.
     pub fn cidr(&self, labels: &Labels) -> Result<Cidr, Invalid> {
         self.text(labels)?.and_then(network::parse).ok_or_else(|| self.invalid(self.kind))
+    }
+
+    /// Reads an IPv6 CIDR, which must be set or have a default.
+    pub fn ipv6_cidr(&self, labels: &Labels) -> Result<Ipv6Cidr, Invalid> {
+        self.text(labels)?.and_then(ipv6_cidr).ok_or_else(|| self.invalid(self.kind))
     }
 
     /// Reads a number, which must be set or have a default.

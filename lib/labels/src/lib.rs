@@ -11,6 +11,7 @@ use model::{
     cluster::ClusterSpec,
     defaults,
     driver::{Setting, Subject},
+    network::Ipv6Cidr,
 };
 
 pub use self::{
@@ -29,6 +30,29 @@ pub fn active(cluster: &ClusterSpec, labels: &Labels) -> Labels {
     let mut active = labels.clone();
     active.retain(|name, _| find(name).is_none_or(|label| !label.is_dormant(cluster)));
     active
+}
+
+/// Whether the masters serve the API's address themselves.
+pub fn uses_keepalived(cluster: &ClusterSpec) -> bool {
+    !MASTER_LB_TYPE.is_dormant(cluster) && MASTER_LB_TYPE.given(&cluster.labels) == Some("keepalived")
+}
+
+/// Whether the cluster has IPv6.
+pub fn is_dual_stack(cluster: &ClusterSpec) -> bool {
+    !DUAL_STACK.is_dormant(cluster) && DUAL_STACK.is_on(&cluster.labels)
+}
+
+/// Fails if the IPv6 ranges of pods and Services overlap each other or the nodes' `subnet`.
+pub fn check_ipv6_ranges(labels: &Labels, subnet: Option<Ipv6Cidr>) -> Result<(), Invalid> {
+    let mut taken = Vec::from_iter(subnet.map(|range| ("the nodes' subnet", range)));
+    for label in [POD_IPV6_CIDR, SERVICE_IPV6_CIDR] {
+        let range = label.ipv6_cidr(labels)?;
+        if let Some((name, other)) = taken.iter().find(|(_, other)| other.contains(&range) || range.contains(other)) {
+            return Err(label.invalid(format_args!("outside {name}, {other}, but is {range}")));
+        }
+        taken.push((label.name, range));
+    }
+    Ok(())
 }
 
 /// Whether a change of labels makes an older cluster adopt the newer ones: it sets one of those, or changes the API's ranges.

@@ -26,6 +26,7 @@ pub struct Collection {
 impl Collection {
     pub const NETWORKS: Self = Self { target: Target::NEUTRON, path: "/networks", key: "network" };
     pub const SUBNETS: Self = Self { target: Target::NEUTRON, path: "/subnets", key: "subnet" };
+    pub const SUBNET_POOLS: Self = Self { target: Target::NEUTRON, path: "/subnetpools", key: "subnetpool" };
     pub const ROUTERS: Self = Self { target: Target::NEUTRON, path: "/routers", key: "router" };
     pub const PORTS: Self = Self { target: Target::NEUTRON, path: "/ports", key: "port" };
     pub const FLOATING_IPS: Self = Self { target: Target::NEUTRON, path: "/floatingips", key: "floatingip" };
@@ -39,6 +40,7 @@ impl Collection {
     pub const BALANCERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/loadbalancers", key: "loadbalancer" };
     pub const LISTENERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/listeners", key: "listener" };
     pub const BALANCER_FLAVORS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/flavors", key: "flavor" };
+    pub const PROVIDERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/providers", key: "provider" };
     pub const POOLS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/pools", key: "pool" };
 }
 

@@ -25,6 +25,9 @@ pub struct Image {
     /// The `kube_version` property, if set.
     #[serde(default)]
     pub kube_version: Option<String>,
+    /// The `keepalived` property, if set.
+    #[serde(default)]
+    pub keepalived: Option<String>,
     /// Its status. Only an `active` one can boot.
     #[serde(default)]
     pub status: Option<String>,
@@ -34,6 +37,13 @@ pub struct Image {
     /// The least memory, in MiB.
     #[serde(default)]
     pub min_ram: Option<u64>,
+}
+
+impl Image {
+    /// Whether its properties state that keepalived is installed.
+    pub fn has_keepalived(&self) -> bool {
+        self.keepalived.as_ref().is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
 }
 
 /// Returns the visible images with this ID or name: `GET /images/{id}`, then `GET /images?name=`.

@@ -345,6 +345,11 @@ impl Session {
         read_at(target.name, &self.call(target, Method::POST, path, Some(body)).await?, key)
     }
 
+    /// Whether the token's catalog is known to have no endpoint of this service.
+    pub async fn lacks(&self, target: Target) -> bool {
+        self.granted().await.is_ok_and(|granted| self.endpoint(target, &granted).is_err())
+    }
+
     fn endpoint<'a>(&'a self, target: Target, granted: &'a Granted) -> Result<&'a str, Error> {
         if target.name == Target::KEYSTONE.name {
             return Ok(&self.auth_url); // the configured URL wins over the catalog

@@ -31,7 +31,14 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
         json!({"name": "shop", "cluster_template_id": "old", "master_count": 3, "node_count": 1, "create_timeout": 5, "labels": labels});
     match shape {
         Shape::One | Shape::OneBalanced => (cluster["master_count"], cluster["docker_volume_size"]) = (1.into(), 5.into()),
-        Shape::Three => {}
+        Shape::Three | Shape::Older => {}
+        Shape::Keepalived | Shape::Provider => {
+            (cluster["labels"]["master_lb_type"], cluster["labels"]["dual_stack"]) = ("keepalived".into(), "true".into());
+            if shape == Shape::Provider {
+                (cluster["fixed_network"], cluster["fixed_subnet"]) = ("campus".into(), "lab".into());
+                (cluster["labels"]["port_security"], cluster["labels"]["api_server_fixed_ip"]) = ("false".into(), "10.0.200.9".into());
+            }
+        }
         Shape::Zoned => {
             let access =
                 [("master_lb_allowed_cidrs", "198.18.0.0/24"), ("api_server_floating_ip", USER_ADDRESS), ("master_lb_flavor", "pair")];
@@ -105,12 +112,11 @@ pub(crate) async fn start_fleet(member: &Member, cluster: &Value, choice: usize)
     Ok(format!("DELETE {entry}/upgrade"))
 }
 
-/// Returns `None` if the action is no request, or has no target.
-pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice: usize) -> Result<Option<Request>> {
-    let other_flavor = |field: &str| FLAVORS.iter().map(|(name, _)| *name).filter(|name| cluster[field] != *name).nth(choice % 2);
+/// Returns `None` unless the action sets one of the newer labels.
+fn relabel(action: Action, choice: usize) -> Option<Request> {
     let label = |choices: [(&str, &str); 6]| patch(&format!("/labels/{}", choices[choice % 6].0), choices[choice % 6].1);
     let ranges = ["198.51.100.0/24", "198.18.0.0/24,203.0.113.0/24", ""][choice % 3];
-    Ok(Some(match action {
+    Some(match action {
         Action::WorkerPorts => label([
             ("extra_network_names", "storage public"),
             ("extra_network_names", ""),
@@ -137,6 +143,15 @@ pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice:
         ]),
         Action::SshRanges => patch("/labels/ssh_allowed_cidrs", ranges),
         Action::ApiRanges => patch("/labels/master_lb_allowed_cidrs", ranges),
+        Action::KubeletCertificates => patch("/labels/kubelet_certificates", ["signed", "verified", ""][choice % 3]),
+        _ => return None,
+    })
+}
+
+/// Returns `None` if the action is no request, or has no target.
+pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice: usize) -> Result<Option<Request>> {
+    let other_flavor = |field: &str| FLAVORS.iter().map(|(name, _)| *name).filter(|name| cluster[field] != *name).nth(choice % 2);
+    Ok(Some(match action {
         Action::Grow => resize(member, "default-worker", |count| count + 1, None).await?,
         Action::Shrink => resize(member, "default-worker", |count| count.saturating_sub(1), None).await?,
         Action::ReplaceWorker => return replace(member, "minion", choice).await,
@@ -180,6 +195,6 @@ pub(crate) async fn of(member: &Member, cluster: &Value, action: Action, choice:
             format!("POST /v1/jeroboam/clusters/{}/reset-status", text(&cluster["uuid"])),
             json!({"status": "UPDATE_FAILED", "reason": "stuck"}),
         ),
-        _ => return Ok(None),
+        _ => return Ok(relabel(action, choice)),
     }))
 }

@@ -74,7 +74,10 @@ pub(crate) fn execute(sequence: &Sequence, is_verbose: bool) -> Result<usize, Fa
 impl Run {
     async fn start(shape: Shape, is_verbose: bool) -> Result<Self> {
         let site = SharedSite::new(if shape == Shape::Three { 3 } else { 8 }, is_verbose);
-        let (installation, member) = Installation::bootstrap(site.clone()).await?;
+        if shape == Shape::Provider {
+            site.lock().add_user_network();
+        }
+        let (installation, member) = Installation::bootstrap(site.clone(), if shape == Shape::Older { 17 } else { model::VERSION }).await?;
         requests::create(&member, shape).await?;
         let (permissions, backup) = Default::default();
         let mut run = Self {
@@ -90,6 +93,12 @@ impl Run {
         };
         run.await_idle().await?;
         ensure!(run.cluster["status"] == "CREATE_COMPLETE", "the cluster was not created: {}", run.summary());
+        if shape == Shape::Older {
+            // A restart raises the cluster version.
+            run.site.lock().guests.values_mut().for_each(|guest| guest.remove_file("serving.pem"));
+            run.act(Action::RestartMember, 0).await?;
+            run.wait(3 * POLL).await?;
+        }
         run.act(Action::Snapshot, 0).await?;
         run.wait(2 * TICK).await?;
         run.act(Action::BackUpMembers, 0).await?;

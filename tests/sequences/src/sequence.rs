@@ -19,6 +19,12 @@ pub(crate) enum Shape {
     ThreeHealing,
     /// Three masters in three zones, with restricted access, an extra network, and a floating IP of the user.
     Zoned,
+    /// Three masters with keepalived in place of Octavia, and IPv6.
+    Keepalived,
+    /// The same on the user's network without port security, with a chosen address.
+    Provider,
+    /// Three masters from cluster version 17, which lacks the newer labels and defaults.
+    Older,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -47,6 +53,7 @@ pub(crate) enum Action {
     Zones,
     /// The encryption of Secrets, profiling, the names of the API, and config drives.
     ControlPlane,
+    KubeletCertificates,
     BrokenOptions,
     Upgrade,
     UpgradeToBroken,

@@ -307,6 +307,7 @@ async fn images(call: &Call<'_>, scope: Scope<'_>, (template, group): (&str, Opt
     let of_masters = cluster.resolved.and_then(|ids| ids.image).filter(|_| group.is_some_and(|group| !group.is_default));
     let name = template.spec.image_id;
     let facts = lookup::machines(call, None, Some(of_masters.as_ref().unwrap_or(&name)), &template.spec.labels).await?;
+    facts.check_master_image(&cluster.wanted)?;
     let target = facts.ids.image;
     let mut versions: ImageVersions = target.iter().cloned().chain([name]).filter_map(|image| Some((image, facts.kube_version?))).collect();
     for image in groups.into_iter().filter_map(|group| resolved::group(group).image_id).collect::<BTreeSet<_>>() {

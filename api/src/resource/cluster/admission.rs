@@ -304,8 +304,7 @@ fn ignored_labels<'l>(
     };
     let describe = |(name, value)| match labels::find(name) {
         Some(label) if label.is_dormant(subject.cluster) && driver::maintains_clusters(call, driver) => {
-            let described = ignored_label(name, value, "until the operator has run `jeroboam upgrade finalize`")?;
-            Ok(format!("{described} (it is newer than this cluster; see docs/reference/labels.md)"))
+            Ok(format!("label {name} (it is newer than this cluster; see docs/reference/labels.md)"))
         }
         _ => ignored_label(name, value, &format!("with driver {driver}")),
     };

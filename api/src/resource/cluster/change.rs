@@ -79,6 +79,8 @@ pub(crate) async fn command(
     look_up_labels(call, before, after).await?;
     if target.master_count != masters || nodes.iter().any(|node| node.master) {
         require_ready_masters(view, cluster, &nodes)?;
+        let inventory = driver::capabilities(call, &cluster.driver).and_then(|driver| driver.inventory(&rows).ok());
+        inventory.map_or(Ok(()), |inventory| refuse_two_dead_masters(view, cluster, &inventory))?;
     }
     Ok(Command::ClusterChange(ClusterChange {
         id: cluster.id,
@@ -139,6 +141,14 @@ fn require_ready_masters(view: &dyn View, cluster: &Cluster, leaving: &[Machine]
         }
         None => Ok(()),
     }
+}
+
+/// etcd admits no member while another is down, so the replacement of each would wait for that of the other.
+fn refuse_two_dead_masters(view: &dyn View, cluster: &Cluster, inventory: &ledger::Inventory) -> Result<(), Error> {
+    let down = node::query::of_cluster(view, cluster.id)?.into_iter().filter(|node| node.master && node.not_ready);
+    let has_joined = |name: &String| inventory.nodes.iter().any(|node| node.name == *name && node.stage == "joined");
+    let [first, second, ..] = &Vec::from_iter(down.filter_map(|node| node.name).filter(has_joined))[..] else { return Ok(()) };
+    Err(Error::class(Class::Conflict, format!("{first} and {second} are both not ready; bring one back, or restore a snapshot")))
 }
 
 /// A name that is unchanged keeps its ID, even if it means another flavor by now.

@@ -160,8 +160,9 @@ async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateReques
     if versions::apply_to(call, &command.driver, subject) {
         versions::create(&command.spec, facts.kube_version)?;
     }
-    facts.subnet.map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, &range))?;
+    facts.subnet.as_ref().map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, range))?;
     lookup::in_labels(call, (&command.driver, subject), Setting::Label, (&labels::Labels::new(), &command.spec.labels)).await?;
+    Box::pin(lookup::check_cloud(call, subject, &facts)).await?;
     trust::check_caller(call, command.secrets.as_ref()).await?;
     if driver::creates_servers(call, &command.driver) && facts.ids != ResolvedIds::default() {
         command.resolved = Some(Box::new(facts.ids));

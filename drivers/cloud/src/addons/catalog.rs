@@ -68,6 +68,9 @@ pub(super) struct Addon {
     /// Values that are merged over `values` if the cluster has the label.
     #[serde(default)]
     pub(super) label_values: BTreeMap<String, Map<String, Value>>,
+    /// Values that are merged over `values` in a dual-stack cluster.
+    #[serde(default)]
+    pub(super) dual_stack_values: Map<String, Value>,
 }
 
 /// A catalog file, whose entries may be partial.
@@ -194,6 +197,7 @@ impl Addon {
         let mut known: BTreeMap<&str, &str> = PLACEHOLDERS.iter().map(|name| (*name, "")).collect();
         values::expand(&self.values, &known).map_err(|reason| format!("values: {reason}"))?;
         known.insert(VALUE, "");
+        values::expand(&self.dual_stack_values, &known).map_err(|reason| format!("dual_stack_values: {reason}"))?;
         for (label, values) in &self.label_values {
             values::expand(values, &known).map_err(|reason| format!("label_values.{label}: {reason}"))?;
         }

@@ -22,7 +22,12 @@ addons:
     values:
       podCidr: ${pod_cidr}
       flannel: { backend: vxlan }
+    dual_stack_values:
+      podCidrv6: ${value}
+      # Takes the source address of the default route, and sends nothing. Otherwise flannel needs such a route for IPv6, and prefers a virtual IP.
+      flannel: &by_route { args: [--ip-masq, --kube-subnet-mgr, --iface-can-reach=192.0.2.1] }
     label_values:
+      master_lb_type: { flannel: *by_route }
       container_infra_prefix:
         flannel:
           image: { repository: "${value}/flannel" }
@@ -46,6 +51,13 @@ addons:
             - { cidr: "${pod_cidr}", encapsulation: VXLAN, natOutgoing: Enabled }
       goldmane: { enabled: false }
       whisker: { enabled: false }
+    dual_stack_values:
+      installation:
+        calicoNetwork:
+          nodeAddressAutodetectionV6: { kubernetes: NodeInternalIP }
+          ipPools:
+            - { cidr: "${pod_cidr}", encapsulation: VXLAN, natOutgoing: Enabled }
+            - { cidr: "${value}", encapsulation: VXLAN, natOutgoing: Enabled }
     label_values:
       container_infra_prefix:
         tigeraOperator: { registry: "${value}" }
@@ -66,6 +78,7 @@ addons:
       # Two replicas need two nodes.
       operator: { replicas: 1 }
       hubble: { enabled: false }
+    dual_stack_values: { ipv6: { enabled: true } }
     label_values:
       container_infra_prefix:
         # Copying an image to a mirror often changes its digest.
@@ -163,7 +176,7 @@ addons:
     version_label: metrics_server_chart_tag
     namespace: kube-system
     values:
-      # With kubeadm, a kubelet's serving certificate is self-signed.
+      # The kubelets of Heat's clusters, and of older ones, have self-signed certificates.
       args: [--kubelet-insecure-tls]
       tolerations: *master_taint
     label_values:

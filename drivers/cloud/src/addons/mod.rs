@@ -240,6 +240,11 @@ impl Addon {
     /// Returns its line of the manifest.
     fn line(&self, name: &str, desired: &DesiredCluster, known: &BTreeMap<&str, &str>, uses_grpc: bool) -> Result<String, Error> {
         let mut merged = values::expand(&self.values, known).map_err(Error::Refused)?;
+        if ::labels::is_dual_stack(&desired.spec) {
+            let (pods, mut known) = (::labels::POD_IPV6_CIDR.ipv6_cidr(&desired.spec.labels)?.to_string(), known.clone());
+            known.insert(values::VALUE, &pods);
+            values::merge(&mut merged, values::expand(&self.dual_stack_values, &known).map_err(Error::Refused)?);
+        }
         for (label, more) in &self.label_values {
             let Some(value) = labels::value(desired, label)? else { continue };
             let mut known = known.clone();

@@ -81,6 +81,22 @@ fn each_network_chart_gets_the_pod_range_and_uses_vxlan() {
 }
 
 #[test]
+fn each_network_chart_gets_ipv6_unless_its_cluster_is_older_than_the_label() {
+    let range = json!("fd00:10:100::/48");
+    let charts = [
+        ("flannel", "/podCidrv6", &range),
+        ("calico", "/installation/calicoNetwork/ipPools/1/cidr", &range),
+        ("cilium", "/ipv6/enabled", &json!(true)),
+    ];
+    for (name, path, expected) in charts {
+        let mut desired = cluster(name, &[("dual_stack", "true"), ("flannel_chart_enabled", &(name == "flannel").to_string())]);
+        assert_eq!(release(&plan(&desired), name).1.pointer(path), None);
+        desired.spec.created_version = model::VERSION;
+        assert_eq!(release(&plan(&desired), name).1.pointer(path), Some(expected));
+    }
+}
+
+#[test]
 fn all_add_ons_with_all_their_labels_fit_into_user_data() {
     let tags = DEFAULT.addons.values().flat_map(Addon::labels).filter(|label| label.ends_with("_tag")).map(|label| (label, "v1.34.10"));
     let registry = [("container_infra_prefix", "registry.a-rather-long-name.example.org:5000/mirrors/kubernetes/")];

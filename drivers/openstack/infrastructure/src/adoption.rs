@@ -95,10 +95,12 @@ impl Survey {
         };
         Some(match kind {
             Kind::Network => Role::Network,
+            Kind::Subnet if resource.address.as_ref().is_some_and(|range| range.contains(':')) => Role::Ipv6Subnet,
             Kind::Subnet => Role::Subnet,
             Kind::Router => Role::Router,
             Kind::Balancer => Role::Balancer,
             Kind::SecurityGroup => Role::SecurityGroup(if resource.name.ends_with("masters") { Tier::Masters } else { Tier::Workers }),
+            Kind::Port if resource.name.ends_with("-virtual-IP") => Role::VirtualIp,
             Kind::Port => self.node_in(resource, "port-").map(Role::Port).or_else(|| {
                 let NodeId { group, index } = self.node_in(resource, "extra-port-")?;
                 let (position, group) = group.split_once('-')?;
@@ -164,10 +166,11 @@ impl Survey {
             let (Role::Server(node), Some(server)) = (role, server) else { return None };
             let [port, boot, data, _, address, extra @ ..] = Role::of_node(node).map(holder);
             let [fixed, floating] = [port, address].map(|part| part?.address.clone());
+            let ipv6 = port.zip(holder(Role::Ipv6Subnet)).and_then(|(port, subnet)| port.ipv6.get(&subnet.id).cloned());
             let (id, flavor, image) = (server.id.clone(), server.flavor.clone(), server.image.clone().or_else(|| boot?.image.clone()));
             let (volumes, zone) = ([boot.is_some(), data.is_some()], server.zone.clone());
             let (extra_ports, addresses) =
-                (extra.iter().rposition(Option::is_some).map_or(0, |last| last + 1), Addresses { fixed, floating });
+                (extra.iter().rposition(Option::is_some).map_or(0, |last| last + 1), Addresses { fixed, floating, ipv6 });
             Some((node.clone(), FoundServer { id, serial: entry.serial, flavor, image, addresses, volumes, zone, extra_ports }))
         };
         let servers: BTreeMap<_, _> = holders.iter().filter_map(describe).collect();

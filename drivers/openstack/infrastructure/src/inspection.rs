@@ -22,8 +22,8 @@ pub struct Inspection {
     pub is_transient: bool,
     /// Whether a service could not be read.
     pub is_partial: bool,
-    /// Whether the load balancer has been deleted.
-    pub lacks_balancer: bool,
+    /// The shared resources that have been deleted, and that can be replaced.
+    pub missing: Vec<Role>,
     /// The API's port, if the recorded floating IP was not on it before the repairs.
     pub api_port_without_address: Option<String>,
     /// The largest set of masters on one host, if it has several.
@@ -37,7 +37,7 @@ impl Inspection {
         };
         let objection = gate::balancer_objection(spec, ledger, observation, spec.masters()).err();
         let api = match &spec.balancer {
-            Some(_) => Some((Role::BalancerAddress, Role::Balancer)),
+            Some(_) => Some((Role::BalancerAddress, spec.api_role())),
             None => spec.masters().next().map(|node| (Role::Address(node.clone()), Role::Port(node.clone()))),
         };
         let api_port_without_address = api.and_then(|(address, target)| {
@@ -58,7 +58,7 @@ impl Inspection {
             balancer: objection.map(|(Objection::Final(reason) | Objection::Transient(reason))| reason),
             api_port_without_address,
             is_partial: !observation.errors.is_empty(),
-            lacks_balancer: lacks(Role::Balancer),
+            missing: [spec.api_role(), Role::Ipv6Subnet].into_iter().filter(|role| lacks(role.clone())).collect(),
             on_one_host: hosts.into_values().filter(|masters| masters.len() > 1).max_by_key(Vec::len).unwrap_or_default(),
         }
     }

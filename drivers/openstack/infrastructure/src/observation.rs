@@ -27,6 +27,7 @@ pub(crate) struct Permission {
 pub(crate) enum Remote {
     Cidr(String),
     Group(String),
+    Ipv6Group(String),
 }
 
 impl Permission {
@@ -86,6 +87,8 @@ pub(crate) struct Resource {
     pub health: Health,
     /// The address of a port, floating IP or load balancer, or the range of a subnet.
     pub address: Option<String>,
+    /// A port's IPv6 addresses, by their subnets.
+    pub ipv6: BTreeMap<String, String>,
     /// The port of a floating IP or load balancer. That of a port is itself.
     pub port: Option<String>,
     pub parts: Parts,

@@ -60,6 +60,9 @@ pub struct Addresses {
     pub fixed: Option<String>,
     /// The floating IP.
     pub floating: Option<String>,
+    /// A node's address in the IPv6 subnet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ipv6: Option<String>,
 }
 
 /// The progress of one node.
@@ -103,11 +106,11 @@ impl Report {
         let resource =
             |role| observation.resource(ledger.live(&role).filter(|entry| matches!(entry.state, State::Ready | State::Borrowed))?);
         let address = |role| resource(role)?.address.clone();
+        let ipv6 = |role| resource(role)?.ipv6.get(ledger.live(&Role::Ipv6Subnet)?.id.as_ref()?).cloned();
+        let api = || spec.map_or(Role::Balancer, Spec::api_role);
         // The user's floating IP may have gone to another port since it was chosen.
         let leads_to_api = spec.is_none_or(|spec| spec.borrowed(&Role::BalancerAddress).is_none())
-            || resource(Role::BalancerAddress)
-                .zip(resource(Role::Balancer))
-                .is_some_and(|(address, balancer)| address.port == balancer.port);
+            || resource(Role::BalancerAddress).zip(resource(api())).is_some_and(|(address, balancer)| address.port == balancer.port);
         let describe = |node: &NodeId| {
             let server = ledger.live(&Role::Server(node.clone()));
             let stage = match server.map(|entry| (entry.state, observation.presence(entry, now_ms))) {
@@ -119,13 +122,14 @@ impl Report {
                 Some((State::Ready, _)) => Stage::Down,
                 Some(_) => Stage::Building,
             };
-            let addresses = Addresses { fixed: address(Role::Port(node.clone())), floating: address(Role::Address(node.clone())) };
+            let [fixed, floating] = [Role::Port, Role::Address].map(|role| address(role(node.clone())));
+            let addresses = Addresses { fixed, floating, ipv6: ipv6(Role::Port(node.clone())) };
             (node.clone(), NodeReport { stage, server: server.and_then(|entry| entry.id.clone()), addresses })
         };
         let leaving = ledger.entries().filter(|entry| entry.state == State::Condemned).filter_map(|entry| entry.role.node());
         Self {
             nodes: spec.iter().flat_map(|spec| spec.nodes.keys()).chain(leaving).map(describe).collect(),
-            balancer: Addresses { fixed: address(Role::Balancer), floating: address(Role::BalancerAddress).filter(|_| leads_to_api) },
+            balancer: Addresses { fixed: address(api()), floating: address(Role::BalancerAddress).filter(|_| leads_to_api), ipv6: None },
             ..Self::default()
         }
     }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use openstack_client::Collection;
 use serde::{Deserialize, Serialize};
 
-use crate::spec::{Network, NodeId, Spec, Tier, Volume};
+use crate::spec::{Ipv6Subnet, Network, NodeId, Spec, Tier, Volume};
 
 /// A type of cloud resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,7 +71,9 @@ pub enum Role {
     Network,
     /// The nodes' subnet.
     Subnet,
-    /// The router of the cluster's own subnet.
+    /// The nodes' IPv6 subnet.
+    Ipv6Subnet,
+    /// The router of the cluster's own subnets.
     Router,
     /// The security group of a tier.
     SecurityGroup(Tier),
@@ -79,7 +81,9 @@ pub enum Role {
     ServerGroup(String),
     /// The API's load balancer, with its listener, pool and monitor.
     Balancer,
-    /// The load balancer's floating IP.
+    /// In its place, an unbound port that reserves the address which the masters pass between them.
+    VirtualIp,
+    /// The floating IP of either.
     BalancerAddress,
     /// A node's port.
     Port(NodeId),
@@ -100,12 +104,12 @@ impl Role {
     pub fn kind(&self) -> Kind {
         match self {
             Self::Network => Kind::Network,
-            Self::Subnet => Kind::Subnet,
+            Self::Subnet | Self::Ipv6Subnet => Kind::Subnet,
             Self::Router => Kind::Router,
             Self::SecurityGroup(_) => Kind::SecurityGroup,
             Self::ServerGroup(_) => Kind::ServerGroup,
             Self::Balancer => Kind::Balancer,
-            Self::Port(_) | Self::ExtraPort(..) => Kind::Port,
+            Self::Port(_) | Self::ExtraPort(..) | Self::VirtualIp => Kind::Port,
             Self::BootVolume(_) | Self::DataVolume(_) => Kind::Volume,
             Self::Server(_) => Kind::Server,
             Self::BalancerAddress | Self::Address(_) => Kind::FloatingIp,
@@ -148,6 +152,8 @@ impl fmt::Display for Role {
         match self {
             Self::Network => f.write_str("network"),
             Self::Subnet => f.write_str("subnet"),
+            Self::Ipv6Subnet => f.write_str("IPv6 subnet"),
+            Self::VirtualIp => f.write_str("virtual IP"),
             Self::Router => f.write_str("router"),
             Self::SecurityGroup(Tier::Masters) => f.write_str("security group of the masters"),
             Self::SecurityGroup(Tier::Workers) => f.write_str("security group of the workers"),
@@ -167,10 +173,15 @@ impl fmt::Display for Role {
 impl Spec {
     /// The roles that should have a resource.
     pub(crate) fn roles(&self) -> BTreeSet<Role> {
-        let shared = [Role::Network, Role::Subnet, Role::Router, Role::Balancer, Role::BalancerAddress];
+        let shared = [Role::Network, Role::Subnet, Role::Ipv6Subnet, Role::Router, self.api_role(), Role::BalancerAddress];
         let all = shared.into_iter().chain([Tier::Masters, Tier::Workers].map(Role::SecurityGroup));
         let all = all.chain(self.server_groups.keys().cloned().map(Role::ServerGroup)).chain(self.nodes.keys().flat_map(Role::of_node));
         all.filter(|role| self.wants(role)).collect()
+    }
+
+    /// The role that has the API's fixed address, if no master has.
+    pub fn api_role(&self) -> Role {
+        if self.balancer.as_ref().is_some_and(|balancer| balancer.is_virtual_ip) { Role::VirtualIp } else { Role::Balancer }
     }
 
     pub(crate) fn wants(&self, role: &Role) -> bool {
@@ -180,7 +191,8 @@ impl Spec {
             Role::ExtraPort(node, position) => self.nodes.get(node).is_some_and(|node| *position < node.extra_ports.len()),
             Role::Router => matches!(self.network, Network::Own { .. }),
             Role::ServerGroup(group) => self.server_groups.contains_key(group),
-            Role::Balancer => self.balancer.is_some(),
+            Role::Ipv6Subnet => self.ipv6_subnet.is_some(),
+            Role::Balancer | Role::VirtualIp => self.balancer.is_some() && *role == self.api_role(),
             Role::BalancerAddress => self.balancer.as_ref().is_some_and(|balancer| balancer.floating_ip),
             Role::Port(node) | Role::Server(node) => self.nodes.contains_key(node),
             Role::BootVolume(_) | Role::DataVolume(_) => self.volume(role).is_some(),
@@ -200,6 +212,10 @@ impl Spec {
     pub(crate) fn borrowed(&self, role: &Role) -> Option<&str> {
         match (&self.network, role) {
             (Network::Existing { network: id, .. }, Role::Network) | (Network::Existing { subnet: id, .. }, Role::Subnet) => Some(id),
+            (_, Role::Ipv6Subnet) => match &self.ipv6_subnet {
+                Some(Ipv6Subnet::Existing(id)) => Some(id),
+                _ => None,
+            },
             (_, Role::BalancerAddress) => self.balancer.as_ref()?.borrowed_address.as_deref(),
             _ => None,
         }
@@ -218,10 +234,14 @@ impl Spec {
         let mut roles = match role {
             Role::Subnet => vec![Role::Network],
             Role::Balancer => vec![Role::Subnet],
-            Role::BalancerAddress => vec![Role::Balancer, Role::Router],
+            Role::Ipv6Subnet | Role::VirtualIp => vec![Role::Network, Role::Subnet],
+            Role::BalancerAddress => vec![self.api_role(), Role::Router],
             Role::Port(node) => {
-                let group = self.nodes.get(node).map(|node| Role::SecurityGroup(node.tier));
-                [Role::Network, Role::Subnet].into_iter().chain(group).collect()
+                let tier = self.nodes.get(node).map(|node| node.tier);
+                // Once the address is known, the loss of its port holds up no healing.
+                let needs_address = tier == Some(Tier::Masters) && self.balancer_address.is_none();
+                let own = tier.map(Role::SecurityGroup).into_iter().chain(needs_address.then_some(Role::VirtualIp));
+                [Role::Network, Role::Subnet, Role::Ipv6Subnet].into_iter().chain(own).collect()
             }
             Role::ExtraPort(node, _) => Vec::from_iter(self.nodes.get(node).map(|node| Role::SecurityGroup(node.tier))),
             Role::Server(node) => {

@@ -17,6 +17,8 @@ pub struct Spec {
     pub external_network: String,
     /// The nodes' network.
     pub network: Network,
+    /// The second subnet of a dual-stack cluster.
+    pub ipv6_subnet: Option<Ipv6Subnet>,
     /// Whether the nodes have security groups.
     pub port_security: bool,
     /// The ingress rules of the two security groups.
@@ -52,12 +54,23 @@ pub enum Network {
     },
 }
 
+/// An IPv6 subnet of the nodes' network. The cluster's own uses SLAAC.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Ipv6Subnet {
+    /// The cluster's own, with this range.
+    Range(String),
+    /// The cluster's own, with a range from the subnet pool with this ID.
+    Pool(String),
+    /// The user's, with this ID.
+    Existing(String),
+}
+
 /// An ingress rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
     /// The nodes that accept the traffic.
     pub tier: Tier,
-    /// `tcp`, `udp` or `icmp`.
+    /// `tcp`, `udp`, `icmp`, or another protocol's number.
     pub protocol: &'static str,
     /// The first and the last port; `None` for all.
     pub ports: Option<(u16, u16)>,
@@ -74,6 +87,8 @@ pub enum Source {
     Subnet,
     /// The cluster's masters or workers.
     Tier(Tier),
+    /// The same over IPv6.
+    Ipv6Tier(Tier),
 }
 
 /// The load balancer of the cluster's API.
@@ -97,6 +112,9 @@ pub struct Balancer {
     /// The ID of the user's floating IP, which is only borrowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub borrowed_address: Option<String>,
+    /// Whether it is only a [virtual IP](Role::VirtualIp), without Octavia.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_virtual_ip: bool,
 }
 
 impl Balancer {

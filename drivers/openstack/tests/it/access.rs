@@ -52,13 +52,12 @@ async fn the_apis_ranges_change_without_cutting_off_the_nodes_the_members_or_a_u
 }
 
 #[tokio::test]
-async fn an_upgrade_neither_drops_a_protection_nor_adds_one_without_effect() {
+async fn an_upgrade_drops_no_protection_and_an_older_cluster_accepts_the_labels_that_its_release_did() {
     for (name, value) in [("ssh_allowed_cidrs", "none"), ("secrets_encryption", "true"), ("master_lb_allowed_cidrs", "192.0.2.0/24")] {
         let (mut protected, older) = (World::labelled(1, 0, &format!("{name}={value}")).await.desired, World::new(1, 0).await.desired);
         protected.template.labels.clone_from(&protected.spec.labels);
-        for (cluster, to) in [(&protected, &older.template), (&older, &protected.template)] {
-            assert!(OpenStackCapabilities.check_template(cluster.subject(), to).unwrap_err().contains(name));
-        }
+        assert!(OpenStackCapabilities.check_template(protected.subject(), &older.template).unwrap_err().contains(name));
+        assert_eq!(OpenStackCapabilities.check_template(older.subject(), &protected.template).is_err(), name == "master_lb_allowed_cidrs");
     }
 }
 

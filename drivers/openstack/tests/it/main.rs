@@ -6,6 +6,7 @@ mod changes;
 mod clouds;
 mod encryption;
 mod fake;
+mod kubelet_tls;
 mod lived_in;
 mod networks;
 mod rotation;
@@ -59,10 +60,11 @@ async fn masters_boot_one_at_a_time_and_only_they_get_keys() {
     let (masters, workers): (Vec<_>, Vec<_>) = world.scripts.iter().partition(|script| setting(script, "PREFIX") == "master");
     let starts: Vec<_> = masters.iter().map(|script| (setting(script, "NUMBER"), setting(script, "START"))).collect();
     assert_eq!(starts, [("0", "init"), ("1", "join"), ("2", "join")]);
-    assert!(masters.iter().all(|script| script.matches("BEGIN PRIVATE KEY").count() == 4));
+    assert!(world.scripts.iter().all(|script| script.contains("hold serving.pem")));
+    assert!(masters.iter().all(|script| script.matches("BEGIN PRIVATE KEY").count() == 5));
     assert!(
         workers.len() == 2
-            && workers.iter().all(|script| script.matches("BEGIN PRIVATE KEY").count() == 1 && script.contains("hold node.key"))
+            && workers.iter().all(|script| script.matches("BEGIN PRIVATE KEY").count() == 2 && script.contains("hold node.key"))
     );
     let stored = Vec::from_iter(world.store.log().rows.values().map(|row| format!("{} {}", row.name, String::from_utf8_lossy(&row.value))));
     for text in world.list("servers").iter().map(user_data).chain(stored) {

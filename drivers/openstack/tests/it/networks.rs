@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{
     changes::label,
     replace,
-    world::{World, group},
+    world::{World, group, setting},
 };
 
 fn add(world: &World, kind: &'static str, resource: Value) -> Value {
@@ -83,6 +83,58 @@ async fn the_users_floating_ip_is_borrowed_and_never_taken_from_another_port() {
 }
 
 #[tokio::test]
+async fn masters_share_a_virtual_ip_if_their_image_has_keepalived() {
+    let mut world = World::labelled(3, 1, "master_lb_type=keepalived;master_lb_allowed_cidrs=192.0.2.0/24").await;
+    assert!(world.create().await.unwrap_err().contains("keepalived=true") && world.list("routers").is_empty());
+    world.desired.template.image_id = "with-keepalived".to_owned();
+    world.create().await.unwrap();
+    world.change(|after| label(after, "master_lb_allowed_cidrs", "198.51.100.0/24")).await.unwrap();
+    replace(&mut world, "master-000000").await.unwrap();
+    let address = setting(&world.scripts[0], "BALANCER");
+    assert_eq!(world.list("ports").iter().filter(|port| port["allowed_address_pairs"][0]["ip_address"] == address).count(), 3);
+    assert_eq!(world.scripts.iter().filter(|script| script.contains(&format!(" {address}/32"))).count(), 4);
+    assert!(world.list("loadbalancers").is_empty());
+    world.delete().await;
+}
+
+#[tokio::test]
+async fn a_dual_stack_cluster_has_both_families_and_opens_neither_ssh_nor_its_api_over_ipv6() {
+    let mut world = World::labelled(1, 1, "dual_stack=true;fixed_subnet_ipv6_pool=global;ssh_allowed_cidrs=0.0.0.0/0").await;
+    let pool = add(&world, "subnetpools", json!({"name": "global"}));
+    world.create().await.unwrap();
+    assert_eq!(world.list("subnets")[1]["subnetpool_id"], pool);
+    for script in &world.scripts {
+        assert!(script.contains(&format!(r#""node-ip","value":"{},fd00::"#, setting(script, "ADDRESS"))));
+    }
+    assert!(world.scripts.concat().contains(r#""podSubnet":"10.100.0.0/16,fd00:10:100::/48""#));
+    let rules = world.list("security_groups").into_iter().flat_map(|group| group["security_group_rules"].as_array().unwrap().clone());
+    let open = Vec::from_iter(rules.filter(|rule| rule["remote_ip_prefix"] == "::/0" && rule["protocol"] != "icmp"));
+    assert!(open.len() == 4 && open.iter().all(|rule| rule["port_range_min"] == 30_000), "{open:?}");
+    world.delete().await;
+    assert!(on_provider_network("dual_stack=true").await.create().await.unwrap_err().contains("one IPv6 subnet"));
+}
+
+#[tokio::test]
+async fn a_deleted_ipv6_subnet_costs_no_master_and_is_replaced() {
+    for is_borrowed in [false, true] {
+        let mut world = World::labelled(1, 0, "dual_stack=true;etcd_volume_size=1").await;
+        let mut subnet = None;
+        if is_borrowed {
+            world = on_provider_network("dual_stack=true;port_security=false").await;
+            subnet = Some(json!({"network_id": world.ids("networks")[0], "cidr": "fd00::/64", "ip_version": 6}));
+        }
+        let add_users = |world: &World| drop(subnet.clone().map(|subnet| add(world, "subnets", subnet)));
+        add_users(&world);
+        world.create().await.unwrap();
+        world.backend.cloud(|cloud| cloud.resources.all("subnets").pop());
+        assert!(replace(&mut world, "master-000000").await.unwrap_err().contains("IPv6 subnet does not exist"));
+        add_users(&world);
+        assert!(world.keep_up().await.contains_key("warning.ipv6") && !world.keep_up().await.contains_key("warning.ipv6"));
+        replace(&mut world, "master-000000").await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn the_port_that_ovns_health_checks_leave_blocks_no_deletion() {
     let mut world = World::new(3, 0).await;
     world.create().await.unwrap();
@@ -104,6 +156,13 @@ async fn labels_that_contradict_the_cluster_are_refused_in_the_request() {
         (1, "availability_zones=a b;availability_zone=a", "must be empty"),
         (1, "availability_zones=a:host", "without colons"),
         (1, "availability_zones=a b;server_group_policies=affinity", "one zone"),
+        (1, "master_lb_type=keepalived", "needs master_lb_enabled"),
+        (3, "master_lb_type=keepalived;master_lb_flavor=pair", "needs master_lb_type=octavia"),
+        (1, "pod_ipv6_cidr=fd01::/48", "needs dual_stack=true"),
+        (1, "dual_stack=true;pod_ipv6_cidr=fd00:10::/48", "outside the nodes' subnet"),
+        (1, "dual_stack=true;service_ipv6_cidr=fd00:10:100::/112", "outside pod_ipv6_cidr"),
+        (1, "dual_stack=true;fixed_subnet_ipv6_cidr=fe80::/64", "unique local IPv6 CIDR with a prefix length of 64"),
+        (1, "dual_stack=true;kubecontroller_options=--node-cidr-mask-size=25", "use --node-cidr-mask-size-ipv4"),
         (1, "ssh_allowed_cidrs=all", "must be none, or"),
     ] {
         let refusal = OpenStackCapabilities.check_create(World::labelled(masters, 0, labels).await.desired.subject(), masters).unwrap_err();

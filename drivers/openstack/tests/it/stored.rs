@@ -24,7 +24,9 @@ use super::{
 /// Returns the rows of an autoscaled cluster with volumes, options, a CA rotation, a worker that has failed to boot, and a group over its
 /// quota.
 async fn current_rows() -> BTreeMap<String, Value> {
-    let mut world = World::new(3, 1).await;
+    let mut world =
+        World::labelled(3, 1, "availability_zones=a b c;extra_network_names=public;dual_stack=true;master_lb_type=keepalived").await;
+    world.desired.template.image_id = "with-keepalived".to_owned();
     let labels = [("etcd_volume_size", "1"), ("boot_volume_size", "2"), ("kubelet_options", "--v=2"), ("auto_scaling_enabled", "true")];
     let labels = labels.into_iter().chain([("audit_log_enabled", "true")]);
     world.desired.spec.labels.extend(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
@@ -61,8 +63,9 @@ async fn every_stored_ledger_is_still_understood() {
         let names = world.names().await;
         assert!(names.ends_with("master-000000 master-000001 master-000002 minion-000000"), "{file:?}: {names}");
         let inventory = world.inventory();
+        let virtual_ips = inventory.resources.iter().filter(|found| found.role == "virtual IP").count();
         let count = |kind| inventory.resources.iter().filter(|found| found.kind == kind && found.id.is_some()).count();
-        assert_eq!([count("server"), count("volume"), count("loadbalancer")], [5, 8, 1], "{file:?}");
+        assert_eq!([count("server"), count("volume"), count("loadbalancer") + virtual_ips], [5, 8, 1], "{file:?}");
         let script = world.join(&join.unwrap()).await.unwrap();
         assert_eq!((script.outcome(), setting(&script.text, "NUMBER")), (JoinOutcome::Script, "1"), "{file:?}");
     }

@@ -132,6 +132,7 @@ impl World {
         backend.cloud(|cloud| {
             cloud.add_test_resources();
             cloud.resources.add("images", json!({"name": "next"}));
+            cloud.resources.add("images", json!({"name": "with-keepalived", "keepalived": "true"}));
         });
         let id = Uuid::from_u128(1).into();
         let (secrets, keyring) = encrypted::turning(id);

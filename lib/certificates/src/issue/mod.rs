@@ -47,22 +47,28 @@ pub struct Client {
 impl CertificateAuthority {
     /// Generates a key and a certificate for server and client authentication.
     pub fn issue(&self, request: &Request) -> Result<Issued, Error> {
-        self.issue_for(request, self.period_for(request.now_ms, request.valid)?)
+        self.issue_for(request, self.period_for(request.now_ms, request.valid)?, true)
+    }
+
+    /// Like [`Self::issue`], but the holder cannot authenticate as a client.
+    pub fn issue_server(&self, request: &Request) -> Result<Issued, Error> {
+        self.issue_for(request, self.period_for(request.now_ms, request.valid)?, false)
     }
 
     /// Like [`Self::issue`], but valid from 1970 on, for a certificate that is kept. A wrong clock here, on a peer or at the CA's creation
     /// then cannot make it "not valid yet".
     pub fn issue_backdated(&self, request: &Request) -> Result<Issued, Error> {
         let now_ms = request.now_ms.max(self.period.from_s.saturating_mul(1000));
-        self.issue_for(request, ValidityPeriod { from_s: 0, ..self.period_for(now_ms, request.valid)? })
+        self.issue_for(request, ValidityPeriod { from_s: 0, ..self.period_for(now_ms, request.valid)? }, true)
     }
 
-    fn issue_for(&self, request: &Request, period: ValidityPeriod) -> Result<Issued, Error> {
+    fn issue_for(&self, request: &Request, period: ValidityPeriod, is_client: bool) -> Result<Issued, Error> {
         let mut params = CertificateParams::default();
         params.subject_alt_names = alt_names(&request.names)?;
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, request.name.as_str());
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        params.extended_key_usages.extend(is_client.then_some(ExtendedKeyUsagePurpose::ClientAuth));
         self.issue_with_new_key(params, period)
     }
 

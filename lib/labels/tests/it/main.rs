@@ -67,7 +67,7 @@ fn row(label: &Label) -> String {
     let default = label.default.map(|default| format!("; default `{default}`")).unwrap_or_default();
     let condition = label.condition.map(|(text, _)| format!("; {text}")).unwrap_or_default();
     let group = if label.is_per_group { " A node group can have its own." } else { "" };
-    let since = if label.since > 0 { "; [newer label](#newer-labels)" } else { "" };
+    let since = if label.since > 0 { format!("; [from version {}](#newer-labels)", label.since) } else { String::new() };
     let otherwise = match (drivers, label.if_ignored) {
         (Drivers::All, _) | (_, IfIgnored::Warn) => "",
         (_, IfIgnored::Refuse) => "; otherwise refused",

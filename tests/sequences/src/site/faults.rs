@@ -44,8 +44,12 @@ impl Site {
                 }
             }
             Action::DeleteBalancer => {
-                let id = text(&self.balancer()?["id"]).to_owned();
-                self.cloud.destroy("loadbalancers", &id);
+                let virtual_ip = || self.port_at(&self.endpoint.0).filter(|port| text(&port["name"]).ends_with("virtual-IP"));
+                let (kind, found) = self.balancer().map(|found| ("loadbalancers", found)).or_else(|| Some(("ports", virtual_ip()?)))?;
+                let id = text(&found["id"]).to_owned();
+                self.cloud.destroy(kind, &id);
+                let addresses = self.cloud.resources.all("floatingips").iter_mut();
+                addresses.filter(|address| address["port_id"] == id).for_each(|address| address["port_id"] = Value::Null);
             }
             Action::DeleteRules => self.cloud.retain_rules(|rule| rule["port_range_min"] != [6443, 22][choice % 2]),
             Action::AddRoute => {

@@ -90,7 +90,10 @@ impl SharedSite {
         cloud.identity.add_token("admin", describe_token("admin", Scope::Project("admin"), &["admin"]));
         cloud.resources.add("networks", json!({"name": "public", "router:external": true}));
         for (name, version) in IMAGES {
-            cloud.resources.add("images", json!({"name": name, "os_distro": "ubuntu", "kube_version": version, "status": "active"}));
+            cloud.resources.add(
+                "images",
+                json!({"name": name, "os_distro": "ubuntu", "kube_version": version, "status": "active", "keepalived": "true"}),
+            );
         }
         for (name, cores) in FLAVORS {
             cloud.resources.add("flavors", json!({"name": name, "vcpus": cores, "ram": 2048 * cores, "disk": 20}));

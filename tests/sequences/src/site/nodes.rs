@@ -66,6 +66,10 @@ impl Guest {
         self.files.get(name).map_or("", String::as_str)
     }
 
+    pub(crate) fn remove_file(&mut self, name: &str) {
+        Arc::make_mut(&mut self.files).remove(name);
+    }
+
     pub(super) fn setting(&self, name: &str) -> &str {
         self.file("take").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
     }
@@ -178,6 +182,12 @@ impl Site {
         }
         if guest.is_master && guest.setting("START") == "init" {
             self.set_endpoint(Some(guest.setting("BALANCER")).filter(|address| !address.is_empty()).unwrap_or(&guest.address));
+        }
+        let all = || self.nodes().filter(|node| node.is_running && node.name != guest.name).chain([guest]);
+        if all().any(|node| node.file("init.yaml").contains("kubelet-certificate-authority"))
+            && all().any(|node| node.file("serving.pem").is_empty())
+        {
+            self.violate(format!("invariant 1, a master rejects a kubelet: since the boot of {}", guest.name));
         }
         self.register(guest);
         self.guests.entry(guest.server.clone()).and_modify(|guest| guest.has_joined = true);

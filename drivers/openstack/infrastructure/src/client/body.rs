@@ -10,7 +10,7 @@ use crate::{
     ledger::Entry,
     observation::{Permission, Remote, Resource},
     role::Role,
-    spec::{Balancer, Network, Node, Spec},
+    spec::{Balancer, Ipv6Subnet, Network, Node, Spec, Tier},
 };
 
 /// The listener's idle timeout. Octavia's default of 50 s cuts quiet watches and logs.
@@ -38,11 +38,19 @@ impl Client<'_> {
         let mut rest = json!({});
         let resource = match role {
             Role::Network | Role::SecurityGroup(_) => json!({"name": name, "description": mark}),
-            Role::Subnet => {
-                let Network::Own { cidr, nameservers } = &spec.network else { return None };
+            Role::Subnet | Role::Ipv6Subnet => {
+                let mut subnet = subnet(spec, role)?;
+                (subnet["name"], subnet["description"], subnet["network_id"]) = (name.into(), mark.into(), id(&Role::Network)?.into());
+                subnet
+            }
+            Role::VirtualIp => {
+                let address = without_nulls(json!({"subnet_id": id(&Role::Subnet)?, "ip_address": spec.balancer_address}));
                 json!({
-                    "name": name, "description": mark, "network_id": id(&Role::Network)?, "ip_version": 4, "cidr": cidr,
-                    "dns_nameservers": nameservers,
+                    "name": name, "description": mark, "network_id": id(&Role::Network)?, "fixed_ips": [address],
+                    // In the default group, the address would be admitted to the project's other servers.
+                    "security_groups": [],
+                    // Without address pairs, OVN's routers would send to this port's own MAC address, unless it is disabled.
+                    "admin_state_up": spec.port_security,
                 })
             }
             Role::Router => json!({"name": name, "description": mark, "external_gateway_info": {"network_id": spec.external_network}}),
@@ -95,17 +103,31 @@ impl Client<'_> {
     }
 
     pub(super) fn rule(&self, group: &str, Permission { protocol, ports, remote }: &Permission) -> Value {
-        let (cidr, remote_group) = match remote {
-            Remote::Cidr(cidr) => (Some(cidr), None),
-            Remote::Group(group) => (None, Some(group)),
+        let (cidr, remote_group, is_ipv6) = match remote {
+            Remote::Cidr(cidr) => (Some(cidr), None, cidr.contains(':')),
+            Remote::Group(group) => (None, Some(group), false),
+            Remote::Ipv6Group(group) => (None, Some(group), true),
         };
         without_nulls(json!({
             "security_group_id": group, "description": self.tag(), "direction": "ingress", "protocol": protocol,
-            "ethertype": if cidr.is_some_and(|cidr| cidr.contains(':')) { "IPv6" } else { "IPv4" },
+            "ethertype": if is_ipv6 { "IPv6" } else { "IPv4" },
             "port_range_min": ports.map(|ports| ports.0), "port_range_max": ports.map(|ports| ports.1),
             "remote_ip_prefix": cidr, "remote_group_id": remote_group,
         }))
     }
+}
+
+fn subnet(spec: &Spec, role: &Role) -> Option<Value> {
+    let Network::Own { cidr, nameservers } = &spec.network else { return None };
+    let mut subnet = match (role, &spec.ipv6_subnet) {
+        (Role::Subnet, _) => return Some(json!({"ip_version": 4, "cidr": cidr, "dns_nameservers": nameservers})),
+        // Neutron's default gateway is the subnet-router anycast address, which every node that forwards also takes.
+        (_, Some(Ipv6Subnet::Range(cidr))) => json!({"cidr": cidr, "gateway_ip": format!("{}1", cidr.strip_suffix("/64")?)}),
+        (_, Some(Ipv6Subnet::Pool(pool))) => json!({"subnetpool_id": pool, "prefixlen": 64}),
+        _ => return None,
+    };
+    (subnet["ip_version"], subnet["ipv6_address_mode"], subnet["ipv6_ra_mode"]) = (6.into(), "slaac".into(), "slaac".into());
+    Some(subnet)
 }
 
 fn port(spec: &Spec, role: &Role, node: &Node, inputs: &Inputs) -> Option<Value> {
@@ -120,8 +142,13 @@ fn port(spec: &Spec, role: &Role, node: &Node, inputs: &Inputs) -> Option<Value>
         }));
     }
     let network = inputs.get(&Role::Network)?;
+    let subnets = [inputs.get(&Role::Subnet)?].into_iter().chain(inputs.get(&Role::Ipv6Subnet));
+    let virtual_ip = spec.balancer_address.as_ref().or_else(|| inputs.get(&Role::VirtualIp)?.address.as_ref());
+    let has_pair = spec.port_security && node.tier == Tier::Masters && spec.wants(&Role::VirtualIp);
+    let pairs = has_pair.then(|| json!([{"ip_address": virtual_ip}]));
     Some(json!({
-        "network_id": network.id, "fixed_ips": [{"subnet_id": inputs.get(&Role::Subnet)?.id}], "binding:vnic_type": vnic_type,
+        "network_id": network.id, "fixed_ips": Value::from_iter(subnets.map(|subnet| json!({"subnet_id": subnet.id}))),
+        "binding:vnic_type": vnic_type, "allowed_address_pairs": pairs,
         "security_groups": spec.port_security.then_some(groups),
         // Only the network's owner may send this field. A cloud without the extension rejects it, and does not show it either.
         "port_security_enabled": (network.lacks_port_security == spec.port_security).then_some(spec.port_security),

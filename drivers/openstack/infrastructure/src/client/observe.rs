@@ -65,8 +65,9 @@ impl Client<'_> {
             let Some(mut resource) = parse::resource(kind, &json, &self.tag()) else { continue };
             match (kind, parse::text(&json["pools"][0]["id"])) {
                 (Kind::Router, _) => {
-                    resource.parts = self.interfaces(&resource.id).await?;
-                    resource.blocks_egress = parse::router_blocks_egress(&json, &resource.parts);
+                    let interfaces = self.interfaces(&resource.id).await?;
+                    resource.parts = Parts::Subnets(interfaces.iter().filter_map(|address| parse::text(&address["subnet_id"])).collect());
+                    resource.blocks_egress = parse::router_blocks_egress(&json, &interfaces);
                 }
                 (Kind::Balancer, Some(pool)) if resource.health == Health::Ready => resource.parts = self.members(pool).await?,
                 _ => {}
@@ -96,7 +97,8 @@ impl Client<'_> {
         }
     }
 
-    async fn interfaces(&self, router: &str) -> Result<Parts, Error> {
+    /// Returns their `fixed_ips`.
+    async fn interfaces(&self, router: &str) -> Result<Vec<Value>, Error> {
         let ports = Collection::PORTS.list(self.session, &[("device_id", router)]).await?;
         let is_own =
             |port: &&Value| ["network:router_gateway", "network:router_ha_interface"].iter().all(|owner| port["device_owner"] != *owner);
@@ -106,7 +108,7 @@ impl Client<'_> {
             .filter(|port| port["device_id"] == router)
             .filter_map(|port| port["fixed_ips"].as_array())
             .flatten();
-        Ok(Parts::Subnets(addresses.filter_map(|address| parse::text(&address["subnet_id"])).collect()))
+        Ok(addresses.cloned().collect())
     }
 
     async fn members(&self, pool: String) -> Result<Parts, Error> {

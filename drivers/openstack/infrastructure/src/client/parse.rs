@@ -1,5 +1,7 @@
 //! Reads the services' JSON.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::MARK_KEY;
@@ -26,12 +28,12 @@ pub(super) fn resource(kind: Kind, json: &Value, tag: &str) -> Option<Resource> 
         Kind::ServerGroup => &json["name"],
         _ => &json["description"],
     };
-    let is_ipv4 = |address: &&Value| address.as_str().is_some_and(|address| !address.contains(':'));
+    let ipv6 = list(&json["fixed_ips"]).filter(|fixed| !is_ipv4(fixed));
     let attached = list(&json["attachments"]).map(|attachment| &attachment["server_id"]);
     let (address, port) = match kind {
         Kind::Subnet => (&json["cidr"], &Value::Null),
         // Neutron adds the addresses of SLAAC subnets unasked, and sorts all as text.
-        Kind::Port => (list(&json["fixed_ips"]).map(|fixed| &fixed["ip_address"]).find(is_ipv4).unwrap_or(&Value::Null), &json["id"]),
+        Kind::Port => (list(&json["fixed_ips"]).find(is_ipv4).map_or(&Value::Null, |fixed| &fixed["ip_address"]), &json["id"]),
         Kind::FloatingIp => (&json["floating_ip_address"], &json["port_id"]),
         Kind::Balancer => (&json["vip_address"], &json["vip_port_id"]),
         _ => (&Value::Null, &Value::Null),
@@ -43,6 +45,7 @@ pub(super) fn resource(kind: Kind, json: &Value, tag: &str) -> Option<Resource> 
         created_at: text(&json["created_at"]).or_else(|| text(&json["created"])).unwrap_or_default(),
         health: health(kind, json),
         address: text(address),
+        ipv6: ipv6.filter_map(|fixed| text(&fixed["subnet_id"]).zip(text(&fixed["ip_address"]))).collect(),
         port: text(port),
         parts: rules.map_or(Parts::None, Parts::Rules),
         name: text(&json["name"]).unwrap_or_default(),
@@ -60,6 +63,11 @@ pub(super) fn resource(kind: Kind, json: &Value, tag: &str) -> Option<Resource> 
     })
 }
 
+/// Tests an item of a port's `fixed_ips`.
+fn is_ipv4(fixed: &&Value) -> bool {
+    fixed["ip_address"].as_str().is_some_and(|address| !address.contains(':'))
+}
+
 fn group_blocks_egress(json: &Value) -> bool {
     let lets_out = |rule: &Value| {
         rule["direction"] == "egress" && rule["ethertype"] != "IPv6" && matches!(rule["protocol"].as_str(), None | Some("tcp" | "6" | "0"))
@@ -67,9 +75,9 @@ fn group_blocks_egress(json: &Value) -> bool {
     json["security_group_rules"].as_array().is_some_and(|rules| !rules.iter().any(lets_out))
 }
 
-pub(super) fn router_blocks_egress(json: &Value, interfaces: &Parts) -> bool {
+pub(super) fn router_blocks_egress(json: &Value, interfaces: &[Value]) -> bool {
     // The members may be on another of its subnets.
-    let joins_subnets = matches!(interfaces, Parts::Subnets(subnets) if subnets.len() > 1);
+    let joins_subnets = BTreeSet::from_iter(interfaces.iter().filter(is_ipv4).map(|fixed| fixed["subnet_id"].as_str())).len() > 1;
     json.get("external_gateway_info").is_some_and(Value::is_null) && list(&json["routes"]).next().is_none() && !joins_subnets
 }
 
@@ -126,13 +134,14 @@ fn rule(json: &Value, tag: &str) -> Option<ObservedRule> {
     }
     let is_ipv6 = json["ethertype"] == "IPv6";
     let remote = match text(&json["remote_group_id"]) {
-        Some(_) if is_ipv6 => return None,
+        Some(group) if is_ipv6 => Remote::Ipv6Group(group),
         Some(group) => Remote::Group(group),
         None => Remote::Cidr(text(&json["remote_ip_prefix"]).unwrap_or_else(|| if is_ipv6 { "::/0" } else { "0.0.0.0/0" }.to_owned())),
     };
     // Neutron keeps a protocol as it was given, but refuses its other spelling as a duplicate.
     let protocol = match json["protocol"].as_str()? {
-        "1" | "58" | "ipv6-icmp" => "icmp",
+        "1" | "58" | "ipv6-icmp" | "icmpv6" => "icmp",
+        "vrrp" => "112",
         "6" => "tcp",
         "17" => "udp",
         name => name,

@@ -43,7 +43,8 @@ impl Client<'_> {
                 Err(error) => strays.unsearched = strays.unsearched.or(Some(error).filter(Error::is_transient)),
             }
         }
-        for role in [Role::Network, Role::Subnet, Role::Router, Role::SecurityGroup(Tier::Masters), Role::SecurityGroup(Tier::Workers)] {
+        let groups = [Tier::Masters, Tier::Workers].map(Role::SecurityGroup);
+        for role in [Role::Network, Role::Subnet, Role::Ipv6Subnet, Role::Router].into_iter().chain(groups) {
             let listed = role.kind().collection().list(self.session, &[("name", &self.name(&role))]).await?;
             strays.found.extend(select(role.kind(), &listed));
         }

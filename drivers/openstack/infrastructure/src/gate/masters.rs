@@ -75,7 +75,7 @@ pub(crate) fn review(request: Retirement<'_>, ledger: &Ledger, observation: &Obs
     let successors = Vec::from_iter(leaving.iter().filter(|node| after.nodes.contains_key(node)));
     let (is_serving, is_permanent) = (has_served && old.iter().any(is_up), successors.iter().any(|node| after.is_permanent(node)));
     for role in successors.iter().flat_map(|node| Role::of_node(node)).flat_map(|role| after.prerequisites(&role)) {
-        let is_needed = matches!(role, Role::Network | Role::Subnet) || (is_permanent && role.kind() == Kind::Port);
+        let is_needed = matches!(role, Role::Network | Role::Subnet | Role::Ipv6Subnet) || (is_permanent && role.kind() == Kind::Port);
         if read(ledger.live(&role), observation)?.is_none() && is_needed && is_serving {
             return Err(Objection::Final(format!("the {role} does not exist")));
         }
@@ -138,6 +138,10 @@ pub(crate) fn balancer_objection<'a>(
     masters: impl Iterator<Item = &'a NodeId>,
 ) -> Result<(), Objection> {
     let Some(settings) = &spec.balancer else { return Ok(()) };
+    if settings.is_virtual_ip {
+        let missing = "the port of the virtual IP does not exist; it is created again while the cluster is idle";
+        return read(ledger.live(&Role::VirtualIp), observation)?.map(drop).ok_or_else(|| Objection::Final(missing.to_owned()));
+    }
     let Some(Resource { id, health, parts, .. }) = read(ledger.live(&Role::Balancer), observation)? else {
         return Err(Objection::Final("the load balancer does not exist; it is created again while the cluster is idle".to_owned()));
     };

@@ -74,10 +74,13 @@ impl Planner<'_> {
             && spec.masters().any(is_building)
     }
 
-    /// Neutron could give the address that the user has chosen for a new load balancer to a node.
+    /// Neutron could give a node the address that the user has chosen for a new load balancer, or that of a deleted virtual IP.
     fn awaits_chosen_address(&self, spec: &Spec, role: &Role) -> bool {
-        let is_requested = self.ledger.live(&Role::Balancer).is_some_and(|balancer| balancer.state == State::Intended);
-        matches!(role, Role::Port(_)) && self.is_starting && spec.balancer_address.is_some() && is_requested
+        let is_requested = self.ledger.live(&spec.api_role()).is_some_and(|balancer| balancer.state == State::Intended);
+        matches!(role, Role::Port(_))
+            && (self.is_starting || spec.wants(&Role::VirtualIp))
+            && spec.balancer_address.is_some()
+            && is_requested
     }
 
     /// A floating IP is not needed before cloud-init has run. Earlier, it would compete with Nova for Neutron, and be lost with a failed

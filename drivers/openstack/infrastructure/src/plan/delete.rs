@@ -35,7 +35,12 @@ impl Planner<'_> {
             let attached = subnets.iter().find(|subnet| matches!(&resource.parts, Parts::Subnets(attached) if attached.contains(**subnet)));
             // Neutron keeps an interface that a route needs. With another interface, the routes may be those of the user's subnet.
             let action = match attached {
-                Some(_) if resource.has_routes && matches!(&resource.parts, Parts::Subnets(all) if all.len() == 1) => Action::ClearRoutes,
+                Some(_)
+                    if resource.has_routes
+                        && matches!(&resource.parts, Parts::Subnets(all) if all.iter().all(|id| subnets.contains(&id))) =>
+                {
+                    Action::ClearRoutes
+                }
                 Some(subnet) => Action::DetachSubnet((*subnet).clone()),
                 None => Action::Delete,
             };

@@ -12,12 +12,13 @@ use crate::{
     spec::{Rule, Source, Spec, Tier},
 };
 
+const SUBNETS: [Role; 2] = [Role::Subnet, Role::Ipv6Subnet];
+
 impl Planner<'_> {
     /// With `retries`, members in `ERROR` are requested again. An operation would never end if it did that.
     pub(super) fn repair(&mut self, spec: &Spec, retries: bool) {
-        if let (Some((serial, _)), Some((_, subnet))) = (self.usable(&Role::Router), self.usable(&Role::Subnet))
-            && !self.is_routed()
-        {
+        let unattached = SUBNETS.iter().filter(|role| !self.is_attached(role)).find_map(|role| self.usable(role));
+        if let Some(((serial, _), (_, subnet))) = self.usable(&Role::Router).zip(unattached) {
             self.act(&Role::Router, serial, Action::AttachSubnet(subnet.id.clone()));
         }
         for tier in [Tier::Masters, Tier::Workers] {
@@ -25,16 +26,20 @@ impl Planner<'_> {
         }
         self.repair_members(spec, retries);
         if !self.is_starting || !spec.wants(&Role::Router) || self.is_routed() {
-            self.repair_address(&Role::BalancerAddress, &Role::Balancer);
+            self.repair_address(&Role::BalancerAddress, &spec.api_role());
         }
         for node in spec.nodes.keys() {
             self.repair_address(&Role::Address(node.clone()), &Role::Port(node.clone()));
         }
     }
 
-    /// Whether the cluster's router has an interface on its subnet.
+    /// Whether the cluster's router has an interface on each of its subnets.
     pub(super) fn is_routed(&self) -> bool {
-        let both = self.usable(&Role::Router).zip(self.usable(&Role::Subnet));
+        SUBNETS.iter().all(|role| self.is_attached(role) || self.spec.is_some_and(|spec| !spec.wants(role)))
+    }
+
+    fn is_attached(&self, subnet: &Role) -> bool {
+        let both = self.usable(&Role::Router).zip(self.usable(subnet));
         both.is_some_and(|((_, router), (_, subnet))| matches!(&router.parts, Parts::Subnets(attached) if attached.contains(&subnet.id)))
     }
 
@@ -42,6 +47,7 @@ impl Planner<'_> {
         let remote = match &rule.source {
             Source::Cidr(cidr) => Remote::Cidr(cidr.clone()),
             Source::Subnet => Remote::Cidr(self.usable(&Role::Subnet)?.1.address.clone()?),
+            Source::Ipv6Tier(tier) => Remote::Ipv6Group(self.usable(&Role::SecurityGroup(*tier))?.1.id.clone()),
             Source::Tier(tier) => Remote::Group(self.usable(&Role::SecurityGroup(*tier))?.1.id.clone()),
         };
         Some(Permission::new(rule.protocol, rule.ports, remote))

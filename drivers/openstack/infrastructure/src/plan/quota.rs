@@ -24,8 +24,8 @@ pub(crate) fn cost(spec: &Spec, role: &Role) -> Vec<(Quota, u64)> {
         Role::SecurityGroup(tier) => {
             cost.push((Quota::Rules, DEFAULT_RULES + spec.rules.iter().filter(|rule| rule.tier == *tier).count() as u64))
         }
-        // The router's interface, and the load balancer's address.
-        Role::Router | Role::Balancer => cost.push((Quota::Count(Kind::Port), 1)),
+        // The router's interfaces, and the load balancer's address.
+        Role::Router | Role::Ipv6Subnet | Role::Balancer => cost.push((Quota::Count(Kind::Port), 1)),
         Role::Server(node) => {
             cost.extend(
                 spec.nodes.get(node).into_iter().flat_map(|node| [(Quota::Cores, node.flavor.cores), (Quota::RamMb, node.flavor.ram_mb)]),

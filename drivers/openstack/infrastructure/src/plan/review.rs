@@ -138,11 +138,12 @@ impl Planner<'_> {
     fn is_replaceable(&self, role: &Role, is_used: bool) -> bool {
         match role {
             Role::Server(_) | Role::BalancerAddress => false,
-            Role::Balancer => self.spec.is_some_and(|spec| spec.balancer_address.is_some()),
+            Role::Balancer | Role::VirtualIp => self.spec.is_some_and(|spec| spec.balancer_address.is_some()),
             Role::Address(node) => {
                 self.spec.is_some_and(|spec| spec.balancer.is_some() || spec.nodes.get(node).is_some_and(|node| node.tier == Tier::Workers))
             }
-            Role::Router | Role::ServerGroup(_) => true,
+            // Neutron deletes a SLAAC subnet that ports use, and gives them addresses of a new one.
+            Role::Router | Role::ServerGroup(_) | Role::Ipv6Subnet => true,
             _ => !is_used,
         }
     }

@@ -86,7 +86,10 @@ async fn life_cycle(seed: u64) {
     let (mut random, mut world, mut spec) = (RandomSource::seeded(seed), World::new(), spec(0));
     if random.percent(30) {
         spec.network = world.existing_network();
+    } else if seed.is_multiple_of(2) {
+        spec.ipv6_subnet = Some(infrastructure::spec::Ipv6Subnet::Range("fd00::/64".to_owned()));
     }
+    spec.balancer.as_mut().unwrap().is_virtual_ip = seed.is_multiple_of(3);
     spec.balancer.take_if(|_| random.percent(30));
     world.cloud(|cloud| cloud.resources.page_size = random.percent(30).then_some(2));
     world.plant("servers", json!({"name": "worker-0", "status": "ERROR", "tags": ["jeroboam.cluster=another"]}));

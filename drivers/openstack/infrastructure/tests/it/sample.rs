@@ -36,6 +36,7 @@ pub(crate) fn spec(workers: u64) -> Spec {
     let mut spec = Spec {
         external_network: "public".to_owned(),
         network: Network::Own { cidr: "10.0.0.0/16".to_owned(), nameservers: vec!["192.0.2.53".to_owned()] },
+        ipv6_subnet: None,
         port_security: true,
         rules: vec![
             rule(Tier::Masters, "tcp", Some((6443, 6443)), Source::Subnet),
@@ -52,6 +53,7 @@ pub(crate) fn spec(workers: u64) -> Spec {
             monitor: true,
             flavor: None,
             borrowed_address: None,
+            is_virtual_ip: false,
             allowed_cidrs: vec!["192.0.2.0/24".to_owned()],
         }),
         server_groups: [("master".to_owned(), "soft-anti-affinity".to_owned())].into(),

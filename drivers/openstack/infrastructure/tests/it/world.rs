@@ -185,7 +185,9 @@ fn expected_counts(spec: &Spec) -> [usize; 10] {
     let balancers = usize::from(spec.balancer.is_some());
     let volumes = nodes().flat_map(|node| [&node.boot_volume, &node.data_volume]).flatten().count();
     let addresses = nodes().filter(|node| node.floating_ip).count() + spec.balancer.iter().filter(|balancer| balancer.floating_ip).count();
-    [own, own, own, 2, spec.server_groups.len(), balancers, own + balancers + nodes().len(), volumes, nodes().len(), addresses]
+    let (subnets, in_octavia) =
+        (own + spec.ipv6_subnet.iter().len(), spec.balancer.iter().filter(|balancer| !balancer.is_virtual_ip).count());
+    [own, subnets, own, 2, spec.server_groups.len(), in_octavia, subnets + balancers + nodes().len(), volumes, nodes().len(), addresses]
 }
 
 fn check_wiring<'a>(spec: &Spec, report: &Report, of: impl Fn(&'static str) -> Vec<&'a Value>) {
@@ -201,6 +203,9 @@ fn check_wiring<'a>(spec: &Spec, report: &Report, of: impl Fn(&'static str) -> V
             json!(["ACTIVE", shown.server, shown.addresses.fixed, shown.addresses.floating, node.floating_ip]),
             "{id}"
         );
+        let has_pair = node.tier == Tier::Masters && spec.balancer.as_ref().is_some_and(|balancer| balancer.is_virtual_ip);
+        assert_eq!(port["allowed_address_pairs"][0]["ip_address"].as_str(), report.balancer.fixed.as_deref().filter(|_| has_pair), "{id}");
+        assert_eq!(shown.addresses.ipv6.is_some(), spec.ipv6_subnet.is_some(), "{id}");
         let group = groups.iter().find(|group| group["id"] == port["security_groups"][0]).unwrap();
         let rules = group["security_group_rules"].as_array().unwrap().iter().filter(|rule| rule["description"].is_string());
         assert_eq!(rules.count(), spec.rules.iter().filter(|rule| rule.tier == node.tier).count(), "{group:#}");

@@ -1,4 +1,4 @@
-//! Neutron's rules for creating and deleting. Addresses come from 10.0.0.0/16 whatever the subnet, and are never reused.
+//! Neutron's rules for creating and deleting. Addresses come from 10.0.0.0/16 and fd00::/64 whatever the subnet, and are never reused.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,8 @@ use crate::backend::{
 
 const INTERFACE: &str = "network:router_interface";
 /// The fields in which two rules must differ.
-const RULE_FIELDS: [&str; 6] = ["direction", "protocol", "port_range_min", "port_range_max", "remote_ip_prefix", "remote_group_id"];
+const RULE_FIELDS: [&str; 7] =
+    ["direction", "ethertype", "protocol", "port_range_min", "port_range_max", "remote_ip_prefix", "remote_group_id"];
 
 impl Cloud {
     /// Returns `None` for a request that the plain collections serve.
@@ -98,20 +99,26 @@ impl Cloud {
         Some(done(201, json!({kind: created}), Outcome::Made, text(&created, "id").to_owned()))
     }
 
-    fn next_address(&mut self) -> String {
+    fn next_address(&mut self, subnet: &str) -> String {
         self.next += 1;
+        if self.resources.find("subnets", subnet).is_some_and(|subnet| subnet["ip_version"] == 6) {
+            return format!("fd00::{:x}", self.next);
+        }
         format!("10.0.{}.{}", self.next / 250, self.next % 250 + 2)
     }
 
-    /// Creates a port on the subnet in its `fixed_ips`, and returns it.
+    /// Creates a port on the subnets in its `fixed_ips`, and returns it.
     pub fn add_port(&mut self, mut port: Value) -> Value {
         let subnet = self.resources.find("subnets", text(&port["fixed_ips"][0], "subnet_id"));
         port["network_id"] = subnet.unwrap_or(&port)["network_id"].clone();
-        let address = port["fixed_ips"][0]["ip_address"].as_str().map_or_else(|| self.next_address(), str::to_owned);
+        let requested = [&port["fixed_ips"][0]].into_iter().chain(port["fixed_ips"].get(1));
+        let addresses = Vec::from_iter(requested.map(|fixed| {
+            let address = fixed["ip_address"].as_str().map_or_else(|| self.next_address(text(fixed, "subnet_id")), str::to_owned);
+            json!({"subnet_id": fixed["subnet_id"], "ip_address": address})
+        }));
         let has_slaac = self.quirks.contains(&Quirk::Slaac) && port["device_owner"].is_null();
         let slaac = has_slaac.then(|| json!({"subnet_id": "slaac", "ip_address": format!("2001:db8::{:x}", self.next)}));
-        port["fixed_ips"] =
-            slaac.into_iter().chain([json!({"subnet_id": port["fixed_ips"][0]["subnet_id"], "ip_address": address})]).collect();
+        port["fixed_ips"] = slaac.into_iter().chain(addresses).collect();
         self.resources.add("ports", port)
     }
 
@@ -200,5 +207,6 @@ impl Cloud {
 }
 
 fn subnet_of(port: &Value) -> &str {
-    port["fixed_ips"].as_array().and_then(|all| all.last()).map_or("", |address| text(address, "subnet_id"))
+    let all = port["fixed_ips"].as_array().into_iter().flatten();
+    all.map(|address| text(address, "subnet_id")).find(|subnet| *subnet != "slaac").unwrap_or_default()
 }

@@ -21,8 +21,8 @@ const COLLECTIONS: [(Service, &[&str]); 7] = [
     (Nova, &["flavors", "servers", "server_groups"]),
     (Cinder, &["volumes", "snapshots", "messages"]),
     (Glance, &["images"]),
-    (Neutron, &["networks", "subnets", "routers", "security_groups", "ports", "floatingips"]),
-    (Octavia, &["loadbalancers"]),
+    (Neutron, &["networks", "subnets", "subnetpools", "routers", "security_groups", "ports", "floatingips"]),
+    (Octavia, &["loadbalancers", "providers"]),
     (Barbican, &["secrets"]),
 ];
 

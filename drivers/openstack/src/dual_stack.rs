@@ -1,0 +1,88 @@
+//! Checks and resolves a cluster's IPv6 settings. IPv4 stays the primary family, and the only one of the API and etcd.
+
+use drivers_cloud::kubeadm::Options;
+use drivers_core::{DesiredCluster, Error};
+use infrastructure::{
+    Change, Inspection, Role,
+    spec::{Ipv6Subnet, Network},
+};
+use labels::{DUAL_STACK, FIXED_SUBNET_IPV6_CIDR, FIXED_SUBNET_IPV6_POOL, KUBECONTROLLER_OPTIONS, POD_IPV6_CIDR, SERVICE_IPV6_CIDR};
+use openstack_client::{Collection, Session};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    networks::{find, id, require},
+    resolve::failed,
+    step::Step,
+};
+
+/// The IPv6 ranges of a cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct DualStack {
+    pub subnet: Ipv6Subnet,
+    pub pods: String,
+    pub services: String,
+    /// Whether the nodes need a config drive for their addresses.
+    pub lacks_dhcp: bool,
+}
+
+/// Fails if the cluster's labels contradict each other or its fields.
+pub(super) fn check(desired: &DesiredCluster, options: &Options) -> Result<(), Error> {
+    let (spec, labels) = (&desired.spec, &labels::active(&desired.spec, &desired.spec.labels));
+    let (of_subnet, has_pool) = ([FIXED_SUBNET_IPV6_CIDR, FIXED_SUBNET_IPV6_POOL], FIXED_SUBNET_IPV6_POOL.given(labels).is_some());
+    if !DUAL_STACK.is_on(labels) {
+        return require(labels, &[of_subnet, [POD_IPV6_CIDR, SERVICE_IPV6_CIDR]].concat(), (true, "dual_stack=true"));
+    }
+    require(labels, &of_subnet, (spec.fixed_network.is_some(), "a cluster without fixed_network"))?;
+    require(labels, &[FIXED_SUBNET_IPV6_CIDR], (has_pool, "a cluster without fixed_subnet_ipv6_pool"))?;
+    // The controller manager exits with the first, and the pod network relies on the default of the second.
+    let is_mask = |name: &str| ["node-cidr-mask-size", "node-cidr-mask-size-ipv6"].contains(&name.replace('_', "-").as_str());
+    if let Some((name, _)) = options.controller_manager.iter().find(|(name, _)| is_mask(name)) {
+        return Err(KUBECONTROLLER_OPTIONS
+            .invalid(format_args!("without --{name} with dual_stack; use --node-cidr-mask-size-ipv4"))
+            .into());
+    }
+    let own = (spec.fixed_network.is_none() && !has_pool).then(|| FIXED_SUBNET_IPV6_CIDR.ipv6_cidr(labels)).transpose()?;
+    Ok(labels::check_ipv6_ranges(labels, own)?)
+}
+
+pub(super) async fn resolve(session: &Session, desired: &DesiredCluster, network: &Network) -> Result<Option<DualStack>, Error> {
+    let labels = &desired.spec.labels;
+    let (subnet, lacks_dhcp) = match (network, FIXED_SUBNET_IPV6_POOL.given(labels)) {
+        _ if !labels::is_dual_stack(&desired.spec) => return Ok(None),
+        (Network::Own { .. }, None) => (Ipv6Subnet::Range(FIXED_SUBNET_IPV6_CIDR.ipv6_cidr(labels)?.to_string()), false),
+        (Network::Own { .. }, Some(pool)) => {
+            (Ipv6Subnet::Pool(id(&find(session, Collection::SUBNET_POOLS, "subnet pool", pool).await?)), false)
+        }
+        (Network::Existing { network, .. }, _) => {
+            let mut subnets = Collection::SUBNETS.with(session, "network_id", network).await.map_err(failed("the network's subnets"))?;
+            subnets.retain(|subnet| subnet["ip_version"] == 6);
+            let [subnet] = subnets.as_slice() else {
+                return Err(Error::Refused(format!("dual_stack needs one IPv6 subnet in fixed_network, which has {}", subnets.len())));
+            };
+            labels::check_ipv6_ranges(labels, subnet["cidr"].as_str().and_then(|range| range.parse().ok()))?;
+            (Ipv6Subnet::Existing(id(subnet)), subnet["enable_dhcp"] == false)
+        }
+    };
+    let (pods, services) = (POD_IPV6_CIDR.ipv6_cidr(labels)?.to_string(), SERVICE_IPV6_CIDR.ipv6_cidr(labels)?.to_string());
+    Ok(Some(DualStack { subnet, pods, services, lacks_dhcp }))
+}
+
+impl Step<'_> {
+    /// Reports a deleted IPv6 subnet, and takes the one that the user has created in place of a borrowed one.
+    pub(super) async fn follow_ipv6_subnet(&mut self, inspection: &Inspection) -> Result<(), Error> {
+        let is_missing = inspection.missing.contains(&Role::Ipv6Subnet);
+        self.state
+            .note("warning.ipv6", is_missing.then(|| "the IPv6 subnet was deleted, so no node can be added until it is back".to_owned()));
+        let config = super::require(self.state.config.as_mut())?;
+        if is_missing
+            && matches!(config.network, Network::Existing { .. })
+            && let Ok(found @ Some(_)) = resolve(&self.session, self.desired, &config.network).await
+        {
+            config.dual_stack = found;
+            let former = self.state.ledger.live(&Role::Ipv6Subnet).map(|entry| Change::Forget(entry.serial));
+            self.state.change(self.now_ms, former.as_slice())?;
+        }
+        Ok(())
+    }
+}
