@@ -23,10 +23,12 @@ const PROBES: &[(&str, &str)] = &[
     ("golang-1.19-go", "/usr/lib/go-1.19/bin/go"),
     ("golang-github-modern-go-reflect2-dev", "/usr/share/gocode/src/github.com/modern-go/reflect2/go_above_118.go"),
     ("iproute2", "ip"),
+    ("libvirt-dev", "/usr/include/libvirt/libvirt.h"),
     ("mariadb-client-core", "mariadb"),
     ("mariadb-server-core", "mariadbd"),
     ("nodejs", "node"),
     ("procps", "sysctl"),
+    ("python3-dev", "python3-config"),
     ("qemu-utils", "qemu-img"),
     ("rabbitmq-server", "/usr/lib/rabbitmq"),
     ("systemd", "/lib/systemd/systemd"),
@@ -123,6 +125,14 @@ pub(crate) fn python(name: &str, packages: &[&str]) -> Result<String> {
 /// The same with exactly the versions of a requirements file.
 pub(crate) fn python_pinned(name: &str, requirements: &str) -> Result<String> {
     venv(&cache(name), &files::read(requirements)?, &["--no-deps", "-r", requirements])
+}
+
+/// A directory for `PYTHONPATH` with these packages. The virtual environment has their requirements, and stays as it is.
+pub(crate) fn python_beside(venv: &str, directory: &str, packages: &[&str]) -> Result<()> {
+    // Some are compiled for one version of Python.
+    let recipe = format!("{} {}", packages.join(" "), cmd!("{venv}/bin/python --version").read()?);
+    let pip = cmd!("{venv}/bin/pip install -q --disable-pip-version-check --no-deps --target {directory} {packages...}");
+    once(directory, &recipe, || pip.limit(LIMIT).quietly()).map(drop)
 }
 
 fn venv(directory: &str, recipe: &str, arguments: &[&str]) -> Result<String> {

@@ -3,8 +3,8 @@
 import os
 from typing import Any
 
-from . import api
-from .host import OUTSIDE, OVN, wait
+from . import api, bare_metal
+from .host import HOME, OUTSIDE, OVN, wait
 
 # The images, with their Glance property kube_version.
 IMAGES = {
@@ -19,7 +19,12 @@ WITH_KEEPALIVED = {"kubernetes", "kubernetes-next"}
 # Servers are not limited to their flavor. One without a disk boots only from a volume.
 FLAVORS = {"node": 10, "node-diskless": 0}
 # Without an aggregate of its own, `nova` would not keep its servers from the other hosts.
-ZONES = {"nova": {"tests", "second"}, "zone-b": {"host-b"}, "zone-c": {"host-c"}}
+ZONES = {"nova": {"tests", "second"}}
+LIBVIRT = os.environ.get("TEST_CLOUD_LIBVIRT") == "1"
+if os.environ.get("TEST_CLOUD_ZONES") == "1":
+    ZONES |= {"zone-b": {"host-b"}, "zone-c": {"host-c"}}
+if LIBVIRT:
+    ZONES["virtual"] = {"libvirt"}
 cloud = api.admin()
 
 
@@ -53,16 +58,30 @@ def add_images() -> None:
             call("PUT", "image", f"/v2/images/{made['id']}/file", data=bytes(1024), headers={"Content-Type": "application/octet-stream"})
 
 
+def add_disk_image() -> None:
+    name = "kubernetes-disk"
+    body = {"name": name, "disk_format": "qcow2", "container_format": "bare", "visibility": "public"}
+    # A virtio adapter leaves checksums to the host, and the userspace datapath does not complete them.
+    body |= {"os_distro": "debian", "kube_version": IMAGES["kubernetes"], "keepalived": "true", "hw_vif_model": "e1000"}
+    (image,) = call("GET", "image", f"/v2/images?name={name}")["images"] or [call("POST", "image", "/v2/images", json=body)]
+    if image["status"] == "queued":
+        with (HOME / "images" / name / "disk.qcow2").open("rb") as disk:
+            call("PUT", "image", image["file"], data=disk, headers={"Content-Type": "application/octet-stream"}, timeout=900)
+
+
 def add_flavors() -> None:
     present = {flavor["name"] for flavor in call("GET", "compute", "/flavors")["flavors"]}
     for name, disk in FLAVORS.items():
         if name not in present:
             call("POST", "compute", "/flavors", json={"flavor": {"name": name, "ram": 2048, "vcpus": 2, "disk": disk}})
+    if LIBVIRT and "virtual" not in present:
+        # QEMU emulates a single processor at the least cost.
+        call("POST", "compute", "/flavors", json={"flavor": {"name": "virtual", "ram": 2048, "vcpus": 1, "disk": 10}})
 
 
 def add_zones() -> None:
     def unmapped() -> set[str]:
-        known = {entry["hypervisor_hostname"] for entry in call("GET", "compute", "/os-hypervisors")["hypervisors"]}
+        known = {entry["service"]["host"] for entry in call("GET", "compute", "/os-hypervisors/detail")["hypervisors"]}
         return {host for hosts in ZONES.values() for host in hosts} - known
 
     if not wait(300, lambda: not unmapped(), pause=2):
@@ -108,5 +127,10 @@ if OVN:
     if not call("GET", "load-balancer", "/v2/lbaas/providers")["providers"]:
         raise RuntimeError("Octavia has no provider; see octavia.log")
     add_provider_network()
-if os.environ.get("TEST_CLOUD_ZONES") == "1":
+if LIBVIRT:
+    add_disk_image()
+if len(ZONES) > 1:
     add_zones()
+if os.environ.get("TEST_CLOUD_IRONIC") == "1":
+    set_endpoint("baremetal", "ironic", f"http://127.0.0.1:{os.environ['TEST_CLOUD_IRONIC_PORT']}")
+    bare_metal.enroll()

@@ -2,8 +2,11 @@
 //!
 //! Process IDs are valid only inside its namespaces, so tasks that start or stop a process run themselves again there.
 
+pub(crate) mod disk_image;
 pub(crate) mod images;
+mod ironic;
 pub(crate) mod kind_image;
+mod libvirt;
 pub(crate) mod namespace;
 mod options;
 mod ovn;
@@ -88,6 +91,18 @@ fn profile() -> Profile {
         profile.templates.push("test-cloud-zones");
         profile.processes.extend(ZONE_PROCESSES);
     }
+    if options::LIBVIRT.is_on() {
+        profile.templates.push("test-cloud-libvirt");
+        profile.processes.extend(libvirt::PROCESSES);
+        profile.variables.extend(libvirt::variables());
+        python_path.push(libvirt::python_packages());
+    }
+    if options::IRONIC.is_on() {
+        profile.templates.push("test-cloud-ironic");
+        profile.processes.extend(ironic::PROCESSES);
+        profile.variables.extend(ironic::variables());
+        python_path.push(ironic::python_packages());
+    }
     profile.variables.extend([("JEROBOAM_OPENSTACK_CATALOG_HOST", OUTSIDE.to_owned()), ("PYTHONPATH", python_path.join(":"))]);
     profile
 }
@@ -157,6 +172,12 @@ fn install() -> Result<()> {
     if options::OVN.is_on() {
         ovn::programs::install(&venv)?;
     }
+    if options::LIBVIRT.is_on() {
+        libvirt::install(&venv)?;
+    }
+    if options::IRONIC.is_on() {
+        ironic::install(&venv)?;
+    }
     install::python("machines/client", CLIENT)?;
     // The S3 server and the OIDC provider of `tests/machines/services.py`.
     install::conda("machines/programs/s3", &["minio-server"])?;
@@ -166,6 +187,9 @@ fn install() -> Result<()> {
     // Running servers use the images.
     if !namespace::exists() {
         images::build_all()?;
+        if options::LIBVIRT.is_on() {
+            disk_image::build_preloaded()?;
+        }
     }
     let image = cache("machines/images/kubernetes-next/usr");
     files::link(&format!("{image}/bin/kubectl"), &cache("machines/bin/kubectl"))?;
@@ -186,7 +210,16 @@ fn start() -> Result<()> {
     if options::OVN.is_on() {
         ovn::start()?;
     }
+    if options::LIBVIRT.is_on() {
+        libvirt::start()?;
+    }
+    if options::IRONIC.is_on() {
+        ironic::create_database()?;
+    }
     cloud().up(SERVICES)?.cancel();
+    if options::IRONIC.is_on() {
+        cloud().daemon("ironic").wait_for_http(&format!("http://127.0.0.1:{}/", ironic::PORT))?;
+    }
     cloud().daemon("nova-metadata").wait_for_http("http://127.0.0.1:15530/")?;
     cloud().command("${bin}/python -m testcloud.seed")?.run()
 }

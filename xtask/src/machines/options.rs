@@ -14,7 +14,9 @@ pub(super) struct Choice {
 
 pub(super) const OVN: Choice = Choice { variable: "TEST_CLOUD_NETWORK", off: "bridges", on: "ovn" };
 pub(super) const ZONES: Choice = Choice { variable: "TEST_CLOUD_ZONES", off: "0", on: "1" };
-const ALL: [Choice; 2] = [OVN, ZONES];
+pub(super) const LIBVIRT: Choice = Choice { variable: "TEST_CLOUD_LIBVIRT", off: "0", on: "1" };
+pub(super) const IRONIC: Choice = Choice { variable: "TEST_CLOUD_IRONIC", off: "0", on: "1" };
+const ALL: [Choice; 4] = [OVN, ZONES, LIBVIRT, IRONIC];
 
 impl Choice {
     fn file(&self) -> String {
@@ -41,6 +43,9 @@ pub(super) fn check() -> Result<()> {
             Some(asked) => ensure!(asked == value, "the test cloud runs with {variable}={value}; stop it with: cargo xtask machines down"),
             None => {}
         }
+    }
+    for choice in [LIBVIRT, IRONIC] {
+        ensure!(!choice.is_on() || OVN.is_on(), "{}=1 needs TEST_CLOUD_NETWORK=ovn", choice.variable);
     }
     Ok(())
 }

@@ -42,10 +42,7 @@ pub(crate) fn install(venv: &str) -> Result<()> {
     let arguments = ["install", "--download-only", "--no-install-recommends", "-oDir::State::status=/dev/null", "ovn-central", "ovn-host"];
     install::once(&root, RELEASE, || install::unpack(&root, RELEASE, &arguments))?;
     write_launchers(&root)?;
-    // uWSGI is compiled for one version of Python.
-    let recipe = format!("{} {}", PYTHON.join(" "), cmd!("{venv}/bin/python --version").read()?);
-    let pip = cmd!("{venv}/bin/pip install -q --disable-pip-version-check --no-deps --target {packages} {PYTHON...}");
-    install::once(&packages, &recipe, || pip.limit(900).quietly()).map(drop)
+    install::python_beside(venv, &packages, PYTHON)
 }
 
 /// The programs need a newer C library than the machine may have, so they run through their own release's loader.

@@ -1,0 +1,65 @@
+//! The node image as a disk, from its published recipe.
+
+use anyhow::{Context, Result};
+use serde_json::Value;
+
+use super::{images::CURRENT, preload, programs};
+use crate::{
+    files::{self, cache},
+    install,
+    wait::Cleanup,
+};
+
+/// Runs `deploy/node-image/build.sh`. The extension of `output` chooses the format.
+pub(crate) fn build(output: &str) -> Result<()> {
+    install::debian(&["mmdebstrap", "qemu-utils", "fdisk", "e2fsprogs", "mtools", "systemd"])?;
+    let ((_directory, programs), node, containerd) = (files::temporary()?, programs::node(CURRENT)?, containerd()?);
+    ["bin", "cni"].iter().try_for_each(|name| files::link(&format!("{node}/{name}"), &format!("{programs}/{name}")))?;
+    for name in ["containerd", "containerd-shim-runc-v2", "ctr"] {
+        files::link(&format!("{containerd}/usr/bin/{name}"), &format!("{programs}/runtime/{name}"))?;
+    }
+    cmd!("deploy/node-image/build.sh {programs} {output}").env("DEBIAN_MIRROR", &install::debian_mirror()?).limit(2400).quietly()
+}
+
+/// Debian 14's containerd 2 runs on Debian 12. Its runc does not.
+fn containerd() -> Result<String> {
+    let directory = cache("machines/programs/containerd");
+    install::once(&directory, "forky", || install::unpack(&directory, "forky", &["download", "containerd"]))
+}
+
+/// Builds the file that `testcloud/seed.py` uploads. Only container images are added to the recipe's, because the cloud has no registry.
+pub(super) fn build_preloaded() -> Result<()> {
+    let recipe = files::list("deploy/node-image").into_iter().filter(|path| path.ends_with(".sh") || path.ends_with(".txt"));
+    let sources = recipe.chain([cache("machines/images/kubernetes.recipe"), file!().to_owned()]);
+    let (directory, recipe) =
+        (cache("machines/images/kubernetes-disk"), cmd!("sha256sum").input(cmd!("cat").args(sources).read()?).read()?);
+    let fill = || {
+        let raw = format!("{directory}/disk.raw");
+        files::create_directory(&directory)?;
+        build(&raw)?;
+        add_container_images(&raw, &format!("{directory}/root"))?;
+        cmd!("qemu-img convert -f raw -O qcow2 {raw} {directory}/disk.qcow2").quietly()?;
+        files::remove(&raw)
+    };
+    install::once(&directory, &recipe, fill).map(drop)
+}
+
+fn add_container_images(disk: &str, root: &str) -> Result<()> {
+    let options = format!("loop,offset={}", last_partition_offset(disk)?);
+    cmd!("mount --mkdir -o {options} {disk} {root}").quietly()?;
+    let _mounted = Cleanup::new(|| cmd!("umount {root}").quietly());
+    let busybox = format!("{root}/bin/busybox");
+    files::copy(&cache("machines/images/debian/bin/busybox"), &busybox)?;
+    preload::preload(root, &[CURRENT])?;
+    files::remove(&busybox)?;
+    // The deleted archives would still take space in the file.
+    cmd!("sync --file-system {root}").quietly()?;
+    cmd!("fstrim {root}").quietly()
+}
+
+/// In bytes from the start of a raw disk.
+pub(crate) fn last_partition_offset(disk: &str) -> Result<u64> {
+    let table: Value = serde_json::from_str(&cmd!("sfdisk --json {disk}").read()?)?;
+    let start = table["partitiontable"]["partitions"].as_array().and_then(|partitions| partitions.last()?["start"].as_u64());
+    Ok(512 * start.with_context(|| format!("{disk} has no partition"))?)
+}
