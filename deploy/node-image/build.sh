@@ -51,6 +51,8 @@ mmdebstrap --variant=apt --mode=root --architectures=amd64 --components="$compon
 echo 'LABEL=root / ext4 defaults 0 1' >"$root/etc/fstab"
 echo '127.0.0.1 localhost' >"$root/etc/hosts"
 echo 'datasource_list: [ConfigDrive, OpenStack, None]' >"$root/etc/cloud/cloud.cfg.d/90-openstack.cfg"
+# Otherwise cloud-init fails to set a locale that the image lacks.
+echo 'LANG=C.UTF-8' >"$root/etc/default/locale"
 # Each node makes its own identity.
 : >"$root/etc/machine-id"
 ln -sf ../run/resolvconf/resolv.conf "$root/etc/resolv.conf"
