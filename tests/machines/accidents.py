@@ -14,7 +14,7 @@ from workloads import pod, start
 demo, admin = Tenant("demo"), Tenant("admin")
 # One master and workers with volumes; three masters with volumes, one minor version behind.
 fragile, aging = Cluster(demo, "fragile"), Cluster(demo, "aging")
-COMPUTE_SERVICES = {"tests": "nova-compute", "second": "nova-compute-second"}
+COMPUTE_SERVICES = {"tests": "nova-compute", "second": "nova-compute-second", "host-b": "nova-compute-b", "host-c": "nova-compute-c"}
 
 
 def upload_image(name: str) -> None:

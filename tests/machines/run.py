@@ -18,6 +18,7 @@ from pathlib import Path
 import accidents
 import addons
 import autoscaler
+import hardware
 import maintenance
 import registry
 import released
@@ -35,8 +36,9 @@ STEPS: dict[str, Callable[[], None]] = {}
 # The steps about stacks, the autoscaler's provider for them, other COEs or images without kubeadm.
 HEAT_ONLY = {"stack_check", "autoscale", "swarm", "host_programs", "released_stack"}
 REAL_ADD_ONS = {function.__name__ for function in addons.STEPS}
-# They run on a cloud of their own, under the name `topology`.
+# They run on clouds of their own, under the names `topology` and `hardware`.
 TOPOLOGY = [function.__name__ for function in topology.STEPS]
+HARDWARE = [function.__name__ for function in hardware.STEPS]
 OPENSTACK_ONLY = {"drift", "interrupted_rotation", *REAL_ADD_ONS, *(function.__name__ for function in maintenance.STEPS + sequences.STEPS)}
 
 
@@ -449,7 +451,7 @@ def released_stack() -> None:
     released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
 
 
-for further in [*accidents.STEPS, *maintenance.STEPS, *addons.STEPS, *sequences.STEPS, *topology.STEPS]:
+for further in [*accidents.STEPS, *maintenance.STEPS, *addons.STEPS, *sequences.STEPS, *topology.STEPS, *hardware.STEPS]:
     step(further)
 
 
@@ -466,12 +468,14 @@ def leftovers() -> None:
 
 
 def main(names: list[str]) -> None:
-    names = [step for name in names for step in (TOPOLOGY if name == "topology" else [name])]
+    names = [step for name in names for step in {"topology": TOPOLOGY, "hardware": HARDWARE}.get(name, [name])]
     if set(names) & set(TOPOLOGY) and not topology.is_available():
         sys.exit("these steps need a test cloud with OVN and three zones")
+    if not all(hardware.is_available(name) for name in names if name in HARDWARE):
+        sys.exit("these steps need a test cloud with TEST_CLOUD_LIBVIRT=1 for virtual machines, and TEST_CLOUD_IRONIC=1 for bare metal")
     if unknown := [name for name in names if name not in STEPS]:
         sys.exit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(STEPS)}")
-    for name in names or [name for name in STEPS if name not in (OPENSTACK_ONLY if HEAT else HEAT_ONLY) | set(TOPOLOGY)]:
+    for name in names or [name for name in STEPS if name not in (OPENSTACK_ONLY if HEAT else HEAT_ONLY) | {*TOPOLOGY, *HARDWARE}]:
         if name in REAL_ADD_ONS and not addons.DIRECTORY.is_dir():
             print(f"{name}: SKIPPED: TEST_CLOUD_ADDONS names no directory with the add-ons' programs and charts", flush=True)
             continue
