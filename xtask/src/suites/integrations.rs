@@ -118,6 +118,7 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     let cloud = test_cloud_up(&[])?;
     let released = format!("JEROBOAM_RELEASED={}", cargo::previous("728cfd8")?);
     on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", &released, "python", "tests/machines/run.py"])?;
+    on_test_cloud(&["in", "python", "tests/machines/e2e.py"])?;
     drop(cloud);
     let cloud = test_cloud_up(&[("TEST_CLOUD_NETWORK", "ovn".to_owned()), ("TEST_CLOUD_ZONES", "1".to_owned())])?;
     on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/run.py", "prepare", "topology", "leftovers"])?;
