@@ -126,7 +126,7 @@ def metal_deploys() -> None:
     options = ["--node-count", "1", "--flavor", "metal", "--merge-labels", "--labels", "worker_server_type=bm"]
     with boot_timeout(60):
         reason = racked.change("nodegroup", "create", "racked", "metal", *options, status="UPDATE_FAILED")["status_reason"]
-    log(reason)
+    assert "has not reached" in reason, reason
     machine = admin.api.baremetal.get_node("metal")
     assert (machine.provision_state, machine.power_state) == ("active", "power on") and "configdrive" in machine.instance_info, machine
     assert machine.instance_id in {found["id"] for found in racked.ledger()["resources"]}
