@@ -71,6 +71,10 @@ def resize_zoned() -> None:
     zoned.change("cluster", "resize", "zoned", "1")
 
 
+def kubelets_respond(cluster: Cluster) -> bool:
+    return all(cluster.kubectl("get", "--raw", f"/api/v1/nodes/{name}/proxy/healthz") == "ok" for name in cluster.nodes())
+
+
 def outlast(cluster: Cluster, zone: str) -> None:
     """The API takes writes while all servers of a zone are off."""
     servers = [server for server in map(demo.api.compute.get_server, nodes(cluster).values()) if server.availability_zone == zone]
@@ -83,7 +87,8 @@ def outlast(cluster: Cluster, zone: str) -> None:
     log(f"{cluster.name}: twenty writes within {time.monotonic() - stopped:.0f} s of the stop of {zone}")
     for server in servers:
         demo.api.compute.start_server(server)
-    eventually("the nodes", cluster.nodes)
+    # A short stop leaves a Node ready, so only an answer of its kubelet shows that it is back.
+    eventually("the kubelets", lambda: kubelets_respond(cluster))
     cluster.wait_healthy()
 
 
@@ -158,13 +163,9 @@ def virtual_ip_moves() -> None:
     both_families()
 
 
-def assert_kubelets_respond() -> None:
-    assert all(dual.kubectl("get", "--raw", f"/api/v1/nodes/{name}/proxy/healthz") == "ok" for name in dual.nodes())
-
-
 def verified_kubelets() -> None:
     """The API server rejects a kubelet with a self-signed certificate, and accepts all after a rotation of the CA."""
-    assert_kubelets_respond()
+    assert kubelets_respond(dual)
     ((name, server),) = dual.servers("minion").items()
     names = f"subjectAltName=IP:{dual.nodes()[name]['status']['addresses'][0]['address']}"
     forge = f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN={name} -addext {names} -keyout - >/etc/jeroboam/serving.pem"
@@ -173,7 +174,7 @@ def verified_kubelets() -> None:
     eventually("the rejection", lambda: "signed by unknown authority" in run("bash", "-c", probe), 60)
     dual.change("ca", "rotate", "dual")
     dual.configure()
-    eventually("the kubelets", lambda: assert_kubelets_respond() or True, 60)
+    eventually("the kubelets", lambda: kubelets_respond(dual), 60)
 
 
 def upgrade_dual() -> None:

@@ -130,6 +130,15 @@ async fn existing_resources_are_accepted_and_image_sets_the_distro() {
     assert_eq!(bed.post("/v1/baymodels", &by_id).await.is(201).json()["cluster_distro"], "fedora-atomic");
 }
 
+/// Puts the template's subnet into its network.
+fn place_subnet(bed: &Fixture) {
+    bed.cloud.cloud(|cloud| {
+        let network = cloud.resources.list("networks").iter().find(|network| network["name"] == "inner").unwrap()["id"].clone();
+        let subnet = &mut cloud.resources.all("subnets")[0];
+        (subnet["network_id"], subnet["cidr"], subnet["gateway_ip"]) = (network, "192.0.2.0/24".into(), "192.0.2.1".into());
+    });
+}
+
 #[tokio::test]
 async fn a_cluster_that_the_cloud_cannot_serve_is_refused_with_the_cause() {
     let mut bed = forgetful().await;
@@ -138,7 +147,19 @@ async fn a_cluster_that_the_cloud_cannot_serve_is_refused_with_the_cause() {
     let create = async |labels: Value| post("/v1/clusters", &cluster(json!({"labels": labels}))).await;
     let body = template(json!({"coe": "kubernetes", "driver": "openstack", "master_lb_enabled": true, "keypair_id": null}));
     post("/v1/clustertemplates", &body).await.is(201);
-    bed.resources("subnets", |all| (all[0]["cidr"], all[0]["gateway_ip"]) = ("192.0.2.0/24".into(), "192.0.2.1".into()));
+    refused(create(json!({})).await, 400, "0 IPv4 subnets");
+    place_subnet(&bed);
+    bed.resources("subnetpools", |all| {
+        all.push(json!({"name": "narrow", "ip_version": 6, "min_prefixlen": "80"}));
+        all.push(json!({"name": "pods", "ip_version": 6, "prefixes": ["fd00:10:100::/56"]}));
+    });
+    let own =
+        json!({"name": "own", "coe": "kubernetes", "driver": "openstack", "keypair_id": null, "fixed_network": null, "fixed_subnet": null});
+    post("/v1/clustertemplates", &template(own)).await.is(201);
+    for (pool, cause) in [("narrow", "gives a /64"), ("pods", "outside the nodes' subnet")] {
+        let body = cluster(json!({"cluster_template_id": "own", "labels": {"dual_stack": "true", "fixed_subnet_ipv6_pool": pool}}));
+        refused(post("/v1/clusters", &body).await, 400, cause);
+    }
     bed.resources("floatingips", |all| all.push(json!({"id": "f", "floating_ip_address": "203.0.113.9", "floating_network_id": "far"})));
     bed.resources("providers", |all| all.push(json!({"name": "amphora"})));
     bed.resources("networks", |all| all.iter_mut().for_each(|network| network["project_id"] = "operator".into()));
@@ -147,6 +168,7 @@ async fn a_cluster_that_the_cloud_cannot_serve_is_refused_with_the_cause() {
         (json!({"master_lb_type": "keepalived"}), "keepalived=true"),
         (json!({"api_server_fixed_ip": "192.0.2.1"}), "in use"),
         (json!({"api_server_floating_ip": "203.0.113.9"}), "template's external network"),
+        (json!({"extra_network_names": "inner"}), "overlaps the cluster's range"),
         (json!({"dual_stack": "true"}), "one IPv6 subnet"),
         (json!({"port_security": "false"}), "turn port security off"),
     ] {
@@ -167,7 +189,7 @@ async fn a_label_that_names_a_missing_resource_is_refused_in_creations_changes_a
     let mut bed = forgetful().await;
     bed.server = with_driver(bed.server, "openstack").await;
     let post = async |path: &str, body: &str| bed.server.post(path, body).at("1.14").send().await;
-    bed.resources("subnets", |all| all[0]["cidr"] = "192.0.2.0/24".into());
+    place_subnet(&bed);
     bed.resources("floatingips", |all| all.push(json!({"id": "f", "floating_ip_address": "203.0.113.9", "port_id": "taken"})));
     post(
         "/v1/clustertemplates",

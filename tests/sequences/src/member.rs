@@ -114,7 +114,7 @@ fn credentials(name: &str) -> Credentials {
 }
 
 impl Installation {
-    pub(crate) async fn bootstrap(site: SharedSite, version: u32) -> Result<(Self, Member)> {
+    pub(crate) async fn bootstrap(site: SharedSite) -> Result<(Self, Member)> {
         let (executor, rng) = (Executor::current()?, Arc::new(Seeded(Mutex::new(testkit::RandomSource::seeded(0)))));
         let platform =
             Platform { rng, wall: site.lock().clock.clone(), network: Arc::new(NoPeers), raft: executor.clone(), rest: executor };
@@ -123,7 +123,7 @@ impl Installation {
         let keyring = Keyring::read(Keyring::generate()?.text().unwrap_or_default())?;
         let new = Self { site, platform, keyring, snapshots, disk: SimDisk::new(0) };
         let store = Store::create(new.disk.attach(), new.platform.id(), 1).await?;
-        let member = new.serve(raft::bootstrap(new.boot(store), Instant::now() + TIMEOUT).await?, version).await?;
+        let member = new.serve(raft::bootstrap(new.boot(store), Instant::now() + TIMEOUT).await?).await?;
         Ok((new, member))
     }
 
@@ -136,7 +136,7 @@ impl Installation {
                 backup::NewGroup { id: self.platform.id(), member: None, addresses: addresses(), now_ms: self.platform.wall.now_ms() };
             backup::restore(self.disk.attach(), storage::backup::Reader::open(backup)?, group).await?;
         }
-        *member = self.serve(raft::restart(self.boot(Store::open(self.disk.attach(), Expect::default())?)).await?, model::VERSION).await?;
+        *member = self.serve(raft::restart(self.boot(Store::open(self.disk.attach(), Expect::default())?)).await?).await?;
         Ok(())
     }
 
@@ -200,7 +200,7 @@ impl Installation {
         Ok(registry.with_connector("kubernetes", Arc::new(KubernetesConnector::default())).with_dialer(Arc::new(self.site.clone())))
     }
 
-    async fn serve(&self, raft: raft::Member, version: u32) -> Result<Member> {
+    async fn serve(&self, raft: raft::Member) -> Result<Member> {
         let (handle, registry, keyring) = (raft.handle(), self.registry()?, Some(self.keyring.clone()));
         let member = model::member::Member {
             number: handle.member().0,
@@ -211,7 +211,7 @@ impl Installation {
             weight: 100,
             ..Default::default()
         };
-        let raise = Command::RaiseVersion(command::RaiseVersion { version });
+        let raise = Command::RaiseVersion(command::RaiseVersion { version: model::VERSION });
         for command in [Command::MemberStarted(command::MemberStarted { member }), raise] {
             let written = handle.write(raft::Write::system(command), Instant::now() + TIMEOUT).await?;
             written.outcome.into_result().map_err(|refusal| anyhow!(refusal.message))?;

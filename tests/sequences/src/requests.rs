@@ -31,7 +31,7 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
         json!({"name": "shop", "cluster_template_id": "old", "master_count": 3, "node_count": 1, "create_timeout": 5, "labels": labels});
     match shape {
         Shape::One | Shape::OneBalanced => (cluster["master_count"], cluster["docker_volume_size"]) = (1.into(), 5.into()),
-        Shape::Three | Shape::Older => {}
+        Shape::Three => {}
         Shape::Keepalived | Shape::Provider => {
             (cluster["labels"]["master_lb_type"], cluster["labels"]["dual_stack"]) = ("keepalived".into(), "true".into());
             if shape == Shape::Provider {

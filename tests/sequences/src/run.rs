@@ -77,7 +77,7 @@ impl Run {
         if shape == Shape::Provider {
             site.lock().add_user_network();
         }
-        let (installation, member) = Installation::bootstrap(site.clone(), if shape == Shape::Older { 17 } else { model::VERSION }).await?;
+        let (installation, member) = Installation::bootstrap(site.clone()).await?;
         requests::create(&member, shape).await?;
         let (permissions, backup) = Default::default();
         let mut run = Self {
@@ -93,12 +93,6 @@ impl Run {
         };
         run.await_idle().await?;
         ensure!(run.cluster["status"] == "CREATE_COMPLETE", "the cluster was not created: {}", run.summary());
-        if shape == Shape::Older {
-            // A restart raises the cluster version.
-            run.site.lock().guests.values_mut().for_each(|guest| guest.remove_file("serving.pem"));
-            run.act(Action::RestartMember, 0).await?;
-            run.wait(3 * POLL).await?;
-        }
         run.act(Action::Snapshot, 0).await?;
         run.wait(2 * TICK).await?;
         run.act(Action::BackUpMembers, 0).await?;

@@ -23,8 +23,6 @@ pub(crate) enum Shape {
     Keepalived,
     /// The same on the user's network without port security, with a chosen address.
     Provider,
-    /// Three masters from cluster version 17, which lacks the newer labels and defaults.
-    Older,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]

@@ -134,7 +134,7 @@ pub(super) fn fixed_subnet(call: &Call<'_>, driver: &str, subject: Subject<'_>, 
     ranges(call, driver, subject).map_or(Ok(()), |ranges| ranges.check_subnet(subnet).map_err(Error::invalid))
 }
 
-fn ranges(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> Option<ClusterRanges> {
+pub(super) fn ranges(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> Option<ClusterRanges> {
     driver::capabilities(call, driver)?.ranges(subject)
 }
 

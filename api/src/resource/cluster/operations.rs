@@ -162,7 +162,7 @@ async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateReques
     }
     facts.subnet.as_ref().map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, range))?;
     lookup::in_labels(call, (&command.driver, subject), Setting::Label, (&labels::Labels::new(), &command.spec.labels)).await?;
-    Box::pin(lookup::check_cloud(call, subject, &facts)).await?;
+    Box::pin(lookup::check_cloud(call, subject, &facts, admission::ranges(call, &command.driver, subject))).await?;
     trust::check_caller(call, command.secrets.as_ref()).await?;
     if driver::creates_servers(call, &command.driver) && facts.ids != ResolvedIds::default() {
         command.resolved = Some(Box::new(facts.ids));

@@ -66,10 +66,6 @@ impl Guest {
         self.files.get(name).map_or("", String::as_str)
     }
 
-    pub(crate) fn remove_file(&mut self, name: &str) {
-        Arc::make_mut(&mut self.files).remove(name);
-    }
-
     pub(super) fn setting(&self, name: &str) -> &str {
         self.file("take").lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
     }
@@ -185,7 +181,7 @@ impl Site {
         }
         let all = || self.nodes().filter(|node| node.is_running && node.name != guest.name).chain([guest]);
         if all().any(|node| node.file("init.yaml").contains("kubelet-certificate-authority"))
-            && all().any(|node| node.file("serving.pem").is_empty())
+            && all().any(|node| node.file("serving.pem").is_empty() || !node.file("join.yaml").contains("serving.pem"))
         {
             self.violate(format!("invariant 1, a master rejects a kubelet: since the boot of {}", guest.name));
         }
