@@ -1,4 +1,4 @@
-"""A read-only image registry that serves each program of a directory as an image of its name, under any tag."""
+"""A read-only image registry, which packs each image in memory when it is first pulled."""
 
 import hashlib
 import io
@@ -8,6 +8,7 @@ import re
 import shutil
 import tarfile
 import threading
+from collections.abc import Callable
 from functools import cache
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -35,6 +36,20 @@ def layer(files: dict[str, Path]) -> Json:
     return blob("layer.v1.tar", data.getvalue())
 
 
+def image(layers: list[Json], settings: Json) -> bytes:
+    """Returns the manifest."""
+    config = {
+        "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
+        "os": "linux",
+        "config": settings,
+        "rootfs": {"type": "layers", "diff_ids": [found["digest"] for found in layers]},
+    }
+    described = blob("config.v1+json", json.dumps(config).encode())
+    data = json.dumps({"schemaVersion": 2, "mediaType": MEDIA_TYPE, "config": described, "layers": layers}).encode()
+    blob("manifest.v1+json", data)
+    return data
+
+
 @cache
 def tools() -> Json:
     programs = {f"bin/{name}": Path(shutil.which(name) or name) for name in TOOLS}
@@ -49,24 +64,27 @@ def manifest(program: Path) -> bytes:
     entrypoint = [f"/bin/{program.name}"] if program.exists() else ["sh", "-c", "exec sleep 86400", "sh"]
     # The charts of the cloud provider name the program in their arguments.
     has_entrypoint = program.name not in ("openstack-cloud-controller-manager", "cinder-csi-plugin")
-    config = {
-        "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
-        "os": "linux",
-        "config": {"Env": ["PATH=/bin"], "WorkingDir": "/bin", "Entrypoint": entrypoint if has_entrypoint else []},
-        "rootfs": {"type": "layers", "diff_ids": [found["digest"] for found in layers]},
-    }
-    described = blob("config.v1+json", json.dumps(config).encode())
-    return json.dumps({"schemaVersion": 2, "mediaType": MEDIA_TYPE, "config": described, "layers": layers}).encode()
+    return image(layers, {"Env": ["PATH=/bin"], "WorkingDir": "/bin", "Entrypoint": entrypoint if has_entrypoint else []})
 
 
 @cache
 def serve(host: str, directory: Path) -> None:
-    """Serves until the process ends."""
+    """Serves each program of a directory as an image of its name, under any tag."""
+    listen(host, PORT, lambda name, _: manifest(directory / name))
+
+
+def listen(host: str, port: int, find: Callable[[str, str], bytes | None]) -> None:
+    """Serves until the process ends. `find` returns the manifest for the last part of an image's name and its tag."""
+    packing = threading.Lock()
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
-            name, kind, reference = self.path.partition("?")[0].split("/")[-3:]
-            data = manifest(directory / name) if kind == "manifests" else BLOBS[reference]
+            name, _, reference = self.path.partition("?")[0].split("/")[-3:]
+            with packing:
+                data = BLOBS.get(reference) if reference.startswith("sha256:") else find(name, reference)
+            if data is None:
+                self.send_error(404)
+                return
             self.send_response(200)
             self.send_header("Content-Type", MEDIA_TYPE)
             self.send_header("Content-Length", str(len(data)))
@@ -78,4 +96,4 @@ def serve(host: str, directory: Path) -> None:
         def log_message(self, *_: object) -> None:
             pass
 
-    threading.Thread(target=ThreadingHTTPServer((host, PORT), Handler).serve_forever, daemon=True).start()
+    threading.Thread(target=ThreadingHTTPServer((host, port), Handler).serve_forever, daemon=True).start()
