@@ -1,0 +1,163 @@
+"""Runs the conformance tests of Kubernetes' `e2e.test` against a default cluster of the driver `openstack`.
+
+usage: cargo xtask machines in env TEST_CLOUD_E2E=DIRECTORY python tests/machines/e2e.py [STEP…]
+
+No package has the programs. docs/internals/kubernetes-e2e.md lists the files of the directory.
+"""
+
+import json
+import os
+import re
+import subprocess
+import sys
+import time
+from functools import cache
+from pathlib import Path
+
+import e2e_images
+import yaml
+from cloud import WORK, Cluster, Json, Tenant, configure_members, log, machines, run
+from e2e_images import DIRECTORY
+
+TOTAL, GOAL = 424, 350
+# A test that has failed this often is not run again.
+ATTEMPTS = 2
+PROCESSES = int(os.environ.get("TEST_CLOUD_E2E_PROCESSES", "8"))
+FOCUS = os.environ.get("TEST_CLOUD_E2E_FOCUS", "")
+IMAGE = "kubernetes-e2e"
+# The tests that cannot pass on the test cloud, by a part of their name. They run once, and must fail with this text.
+CANNOT_PASS: dict[str, str] = {}
+
+demo, admin = Tenant("demo"), Tenant("admin")
+cluster = Cluster(demo, "e2e")
+
+
+def create() -> None:
+    configure_members(with_openstack=True)
+    images = admin.api.image
+    if not images.find_image(IMAGE):
+        version = images.find_image("kubernetes").properties["kube_version"]
+        properties = {"os_distro": "ubuntu", "kube_version": version, "test_cloud_root": str(e2e_images.node_image())}
+        images.create_image(IMAGE, data=bytes(1024), disk_format="raw", container_format="bare", visibility="public", meta=properties)
+    demo.cli("coe", "cluster", "create", cluster.name, "--cluster-template", demo.template("e2e", IMAGE), "--node-count", "2")
+    cluster.wait("CREATE_COMPLETE")
+    cluster.configure()
+    cluster.wait_healthy()
+
+
+def versions() -> None:
+    """The running programs report their versions, and CoreDNS has kubeadm's Corefile."""
+
+    def version(name: str, metrics: str, pattern: str) -> tuple[int, ...]:
+        (found,) = re.findall(pattern + r'="v?([\d.]+)', metrics)
+        log(f"{name} {found}")
+        return tuple(map(int, found.split(".")))
+
+    servers = cluster.servers()
+    assert list(servers) == ["master-000000", "minion-000000", "minion-000001"], servers
+    assert version("Kubernetes", cluster.kubectl("get", "--raw", "/metrics"), "kubernetes_build_info.*git_version")[:2] == (1, 34)
+    metrics = machines("exec", servers["master-000000"], "curl", "-sf", "http://127.0.0.1:2381/metrics")
+    assert version("etcd", metrics, "etcd_server_version.server_version")[:2] == (3, 6)
+    metrics = cluster.kubectl("get", "--raw", "/api/v1/namespaces/kube-system/services/kube-dns:metrics/proxy/metrics")
+    assert version("CoreDNS", metrics, "coredns_build_info.*,version") >= (1, 12)
+    printed = machines("exec", servers["master-000000"], "kubeadm", "init", "phase", "addon", "coredns", "--print-manifest")
+    corefile = cluster.get("-n", "kube-system", "configmap", "coredns")["data"]
+    assert [item["data"] for item in yaml.safe_load_all(printed) if item and item["kind"] == "ConfigMap"] == [corefile], corefile
+
+
+@cache
+def tests() -> list[str]:
+    names = [test["codename"] for test in yaml.safe_load(run(str(DIRECTORY / "e2e.test"), "--list-conformance-tests"))]
+    assert len(set(names)) == TOTAL, f"e2e.test has {len(set(names))} conformance tests, not {TOTAL}"
+    return names
+
+
+def reports() -> Path:
+    """Results count only for the cluster that gave them."""
+    return WORK / "e2e-reports" / cluster.get("namespace", "kube-system")["metadata"]["uid"]
+
+
+def attempts() -> dict[str, list[Json]]:
+    """Each test's results, oldest first. A test that was interrupted, or was not selected, has none from that run."""
+    results: dict[str, list[Json]] = {name: [] for name in tests()}
+    for path in sorted(reports().glob("*.json")):
+        for spec in json.loads(path.read_text())[0]["SpecReports"] or []:
+            if spec["LeafNodeType"] == "It" and spec["NumAttempts"] and spec["State"] != "interrupted":
+                results[" ".join([*spec["ContainerHierarchyTexts"], spec["LeafNodeText"]])].append(spec)
+    return results
+
+
+def has_passed(results: list[Json]) -> bool:
+    return any(spec["State"] == "passed" for spec in results)
+
+
+def is_excused(name: str, results: list[Json]) -> bool:
+    return any(part in name and text in json.dumps(results) for part, text in CANNOT_PASS.items())
+
+
+def run_pending(is_serial: bool) -> None:
+    """Runs the tests that have no passing result, first those that have no result at all."""
+    for earlier in range(ATTEMPTS):
+        pending = [name for name, own in attempts().items() if len(own) == earlier and not has_passed(own) and not is_excused(name, own)]
+        names = [name for name in pending if ("[Serial]" in name) == is_serial and re.search(FOCUS, name)]
+        if not names:
+            continue
+        output = reports() / time.strftime("%Y%m%d-%H%M%S.log", time.gmtime())
+        output.parent.mkdir(parents=True, exist_ok=True)
+        log(f"attempt {earlier + 1} of {len(names)} tests; see {output}")
+        options = [f"--procs={1 if is_serial else min(PROCESSES, len(names))}", "--timeout=6h", "-v", "--no-color", "--silence-skips"]
+        options += [f"--output-dir={output.parent}", f"--json-report={output.stem}.json", "--label-filter=Conformance"]
+        options += [f"--focus={re.escape(name)}" for name in names]
+        suite = [str(DIRECTORY / "e2e.test"), "--", "--provider=skeleton", f"--kubeconfig={cluster.directory / 'config'}"]
+        with output.open("w") as file:
+            subprocess.run([str(DIRECTORY / "ginkgo"), *options, *suite], stdout=file, stderr=file, check=False)
+        after = attempts()
+        assert all(len(after[name]) > earlier for name in names), f"the suite ended early; see {output}"
+
+
+def parallel() -> None:
+    run_pending(is_serial=False)
+
+
+def serial() -> None:
+    run_pending(is_serial=True)
+
+
+def counts() -> None:
+    """Exactly the tests of CANNOT_PASS have not passed."""
+    results = attempts()
+    for name, own in results.items():
+        for number, spec in enumerate(own, 1):
+            if spec["State"] != "passed":
+                log(f"attempt {number} {spec['State']}: {name}: {' '.join(spec['Failure']['Message'].split()):.300}")
+    passed = [name for name, own in results.items() if has_passed(own)]
+    others = [name for name, own in results.items() if name not in passed and not is_excused(name, own)]
+    repeated, missing = sum(len(results[name]) > 1 for name in passed), sum(not own for own in results.values())
+    log(f"{len(passed)} of {TOTAL} pass, {repeated} of them at the second attempt; {TOTAL - len(passed) - len(others)} cannot pass here")
+    assert not others, f"{len(others) - missing} other tests failed, and {missing} have not run"
+    outdated = [name for name in passed if any(part in name for part in CANNOT_PASS)]
+    assert not outdated, f"these pass, so remove them from CANNOT_PASS: {outdated}"
+    assert len(passed) >= GOAL
+
+
+def delete() -> None:
+    cluster.delete()
+
+
+def main(names: list[str]) -> None:
+    steps = {step.__name__: step for step in (create, versions, parallel, serial, counts, delete)}
+    if unknown := [name for name in names if name not in steps]:
+        sys.exit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(steps)}")
+    if not DIRECTORY.is_dir():
+        print("e2e: SKIPPED: TEST_CLOUD_E2E names no directory with e2e.test and its programs", flush=True)
+        return
+    e2e_images.serve()
+    for name in names or steps:
+        print(name, flush=True)
+        began = time.monotonic()
+        steps[name]()
+        print(f"{name}: ok, {time.monotonic() - began:.0f} s", flush=True)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])
