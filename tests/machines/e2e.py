@@ -14,8 +14,9 @@ import time
 from functools import cache
 from pathlib import Path
 
-import e2e_images
 import yaml
+
+import e2e_images
 from cloud import WORK, Cluster, Json, Tenant, configure_members, log, machines, run
 from e2e_images import DIRECTORY
 

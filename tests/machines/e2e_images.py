@@ -95,7 +95,8 @@ def contents(name: str) -> tuple[list[Json], Json] | None:
         case "jessie-dnsutils":
             return agnhost(), {"Cmd": ["bash"]}
         case "busybox":
-            return debian(), {"Cmd": ["sh"], "Env": ["PATH=/bin"]}
+            # The shell of Debian's BusyBox drops variables with names such as `data-1`, which four tests expect it to pass on.
+            return [*debian(), entries({"bin/sh": "bash"}, tarfile.SYMTYPE)], {"Cmd": ["sh"], "Env": ["PATH=/bin"]}
         case "httpd":
             files = {"etc/httpd.conf": HTTPD, "usr/local/apache2/htdocs/index.html": "<html><body><h1>It works!</h1></body></html>\n"}
             return [*debian(), entries(files)], {"Cmd": ["apache2", "-d", "/", "-f", "/etc/httpd.conf", "-DFOREGROUND"]}
