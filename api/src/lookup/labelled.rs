@@ -1,9 +1,12 @@
 //! Checks the resources that labels name.
 
 use labels::{Label, Labels};
-use model::driver::{Setting, Subject};
+use model::driver::Setting;
 
-use super::reference::Reference;
+use super::{
+    reference::Reference,
+    suitability::{Candidate, check_extra_networks},
+};
 use crate::{error::Error, rest::call::Call};
 
 fn references(labels: &Labels, has_effect: impl Fn(&Label) -> bool) -> Vec<Reference<'_>> {
@@ -21,15 +24,19 @@ fn references(labels: &Labels, has_effect: impl Fn(&Label) -> bool) -> Vec<Refer
 /// Checks the resources that the labels `new` name and `old` do not. `setting` tells whether they are a cluster's or a group's.
 ///
 /// # Errors
-/// 400 if one does not exist.
+/// 400 if one does not exist, or does not suit the cluster.
 pub(crate) async fn in_labels(
     call: &Call<'_>,
-    (driver, subject): (&str, Subject<'_>),
+    candidate: Candidate<'_>,
     setting: fn(&'static str) -> Setting<'static>,
     (old, new): (&Labels, &Labels),
 ) -> Result<(), Error> {
     let Some(lookups) = &call.app.settings.lookups else { return Ok(()) };
-    let [known, mut added] = [old, new].map(|labels| references(labels, |label| labels::honours(driver, subject, setting(label.name))));
+    let [known, mut added] =
+        [old, new].map(|labels| references(labels, |label| labels::honours(candidate.driver, candidate.subject, setting(label.name))));
     added.retain(|reference| !known.contains(reference));
-    Box::pin(lookups.resolve(call.requester(), &added)).await.map(drop)
+    Box::pin(lookups.resolve(call.requester(), &added)).await?;
+    let networks =
+        Vec::from_iter(added.iter().filter_map(|added| if let Reference::ExtraNetwork(ident) = added { Some(*ident) } else { None }));
+    Box::pin(check_extra_networks(call, candidate, &networks)).await
 }

@@ -7,7 +7,7 @@
 //! * Lookups are read-only.
 //! * Hits are cached per token for [`Settings::cache_ttl`]. Misses are never cached, because users create the resource and retry.
 //! * A request's lookups run concurrently, bounded by [`Settings::wait`] and the request's deadline. A timeout is a 503 with `Retry-After`,
-//!   never a success or a 500.
+//!   never a success or a 500. Only the checks of [`suitability`] pass on a timeout.
 //! * Concurrent requests with the same token and reference share one lookup.
 //! * While Keystone is down, a cached catalog stays valid for another [`Settings::grace`].
 //! * An update checks only the fields it changes, so a template whose image is gone can still be renamed or hidden.
@@ -37,7 +37,10 @@ use self::{
     cache::Cache,
     reference::{Reference, Resolved},
 };
-pub(crate) use self::{labelled::in_labels, suitability::check_cloud};
+pub(crate) use self::{
+    labelled::in_labels,
+    suitability::{Candidate, check_cloud},
+};
 use crate::error::Error;
 
 /// The most requests that may run lookups concurrently.
@@ -57,12 +60,23 @@ pub struct Settings {
     pub grace: Duration,
     /// The timeout of a request's lookups. Default 5 s.
     pub wait: Duration,
+    /// Whether settings that the cloud cannot serve are refused. Default: yes.
+    pub check_cloud: bool,
+    /// Whether those checks assume Neutron's default policy for ports. Default: yes.
+    pub default_port_policy: bool,
 }
 
 impl Default for Settings {
     fn default() -> Self {
         let services = vec![Service::Nova, Service::Glance, Service::Neutron];
-        Self { services, cache_ttl: Duration::from_secs(30), grace: Duration::from_secs(300), wait: Duration::from_secs(5) }
+        Self {
+            services,
+            cache_ttl: Duration::from_secs(30),
+            grace: Duration::from_secs(300),
+            wait: Duration::from_secs(5),
+            check_cloud: true,
+            default_port_policy: true,
+        }
     }
 }
 

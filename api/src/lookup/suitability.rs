@@ -1,54 +1,111 @@
-//! Refuses a new cluster of the driver `openstack` that the cloud is known to be unable to serve.
+//! Refuses settings of the driver `openstack` that the cloud is known to be unable to serve.
 //!
 //! A read that fails or is slow refuses nothing, because the driver meets the same obstacle later and names it.
 
-use futures::{FutureExt as _, future::join_all};
+use std::net::Ipv4Addr;
+
+use futures::{
+    FutureExt as _,
+    future::{BoxFuture, join_all},
+};
 use labels::{API_SERVER_FIXED_IP, API_SERVER_FLOATING_IP, FIXED_SUBNET_IPV6_POOL, Label, OCTAVIA_PROVIDER, PORT_SECURITY};
 use model::{
     cluster::resolved::ResolvedIds,
     driver::Subject,
     network::{self, Cidr, ClusterRanges},
 };
-use openstack_client::{Collection, Session, Target};
+use openstack_client::{Collection, Session, Subnets, Target};
 use serde_json::Value;
-use tokio::time::{Instant, timeout_at};
+use tokio::{
+    sync::{OnceCell, SemaphorePermit},
+    time::{Instant, timeout_at},
+};
 
-use super::{Service, spec::Facts};
+use super::Service;
 use crate::{
     error::Error,
     rest::{call::Call, decode::fields::shortened},
 };
 
-/// Each method returns an obstacle.
+const ROUTER_PORTS: [&str; 3] =
+    ["network:router_interface", "network:router_interface_distributed", "network:ha_router_replicated_interface"];
+
+/// A cluster as it would be after the request.
+#[derive(Clone, Copy)]
+pub(crate) struct Candidate<'a> {
+    pub(crate) driver: &'a str,
+    pub(crate) subject: Subject<'a>,
+    pub(crate) ids: Option<&'a ResolvedIds>,
+    pub(crate) ranges: Option<ClusterRanges>,
+}
+
+/// A method that returns a text returns an obstacle.
 struct Survey<'a> {
     session: Session,
     subject: Subject<'a>,
-    ids: &'a ResolvedIds,
+    ids: ResolvedIds,
     ranges: Option<ClusterRanges>,
+    has_default_policy: bool,
+    /// Those of `fixed_network`.
+    subnets: OnceCell<Option<Subnets>>,
+    until: Instant,
+    _permit: SemaphorePermit<'a>,
+}
+
+/// Checks a new cluster with this many nodes, masters included.
+///
+/// # Errors
+/// 400 with the first obstacle.
+pub(crate) async fn check_cloud(call: &Call<'_>, candidate: Candidate<'_>, nodes: u32) -> Result<(), Error> {
+    // Only the clusters of that driver have a version.
+    if candidate.subject.cluster.created_version == 0 {
+        return Ok(());
+    }
+    let Some(survey) = Survey::begin(call, candidate).await? else { return Ok(()) };
+    let mut checks = vec![survey.octavia().boxed(), survey.cinder().boxed(), survey.network().boxed(), survey.subnet().boxed()];
+    checks.extend([survey.room(nodes).boxed(), survey.ipv6().boxed(), survey.fixed_ip().boxed(), survey.floating_ip().boxed()]);
+    survey.verdict(checks).await
 }
 
 /// # Errors
-/// 400 with the first obstacle.
-pub(crate) async fn check_cloud(call: &Call<'_>, subject: Subject<'_>, facts: &Facts, ranges: Option<ClusterRanges>) -> Result<(), Error> {
-    facts.check_master_image(subject.cluster)?;
-    let lookups = call.app.settings.lookups.as_ref().filter(|lookups| lookups.settings.services.contains(&Service::Neutron));
-    // Only the clusters of that driver have a version.
-    let Some(lookups) = lookups.filter(|_| subject.cluster.created_version > 0) else { return Ok(()) };
-    let until = Instant::now() + lookups.settings.wait.min(call.deadline.saturating_duration_since(Instant::now()) / 2);
-    let _permit = lookups.permit(until).await?;
-    let survey = Survey { session: lookups.session(call.requester(), until).await?, subject, ids: &facts.ids, ranges };
-    // This catalog does not describe the driver's cloud.
-    if survey.session.lacks(Target::NEUTRON).await {
+/// 400 if the cluster's workers could not use one of these networks.
+pub(super) async fn check_extra_networks(call: &Call<'_>, candidate: Candidate<'_>, idents: &[&str]) -> Result<(), Error> {
+    if idents.is_empty() {
         return Ok(());
     }
-    let of_services = [survey.octavia().boxed(), survey.cinder().boxed()];
-    let of_networks = [survey.network().boxed(), survey.subnet().boxed(), survey.ipv6().boxed(), survey.extra_networks().boxed()];
-    let checks = of_services.into_iter().chain(of_networks).chain([survey.fixed_ip().boxed(), survey.floating_ip().boxed()]);
-    let obstacles = join_all(Vec::from_iter(checks.map(|check| timeout_at(until, check)))).await;
-    obstacles.into_iter().flatten().flatten().next().map_or(Ok(()), |obstacle| Err(Error::invalid(obstacle)))
+    let Some(survey) = Survey::begin(call, candidate).await? else { return Ok(()) };
+    survey.verdict(Vec::from_iter(idents.iter().map(|ident| survey.extra_network(ident).boxed()))).await
 }
 
-impl Survey<'_> {
+fn range_of(subnet: &Value) -> Option<Cidr> {
+    network::parse(subnet["cidr"].as_str()?)
+}
+
+/// Counts the addresses that Neutron hands out, free or not.
+fn pool_size(subnet: &Value) -> Option<u64> {
+    let number = |address: &Value| Some(u64::from(address.as_str()?.parse::<Ipv4Addr>().ok()?.to_bits()));
+    subnet["allocation_pools"].as_array()?.iter().map(|pool| (number(&pool["end"])? + 1).checked_sub(number(&pool["start"])?)).sum()
+}
+
+impl<'a> Survey<'a> {
+    async fn begin(call: &'a Call<'_>, Candidate { subject, ids, ranges, .. }: Candidate<'a>) -> Result<Option<Self>, Error> {
+        let is_on = |settings: &super::Settings| settings.check_cloud && settings.services.contains(&Service::Neutron);
+        let Some(lookups) = call.app.settings.lookups.as_ref().filter(|lookups| is_on(&lookups.settings)) else { return Ok(None) };
+        let until = Instant::now() + lookups.settings.wait.min(call.deadline.saturating_duration_since(Instant::now()) / 2);
+        let (permit, session) = (lookups.permit(until).await?, lookups.session(call.requester(), until).await?);
+        // This catalog does not describe the driver's cloud.
+        if session.lacks(Target::NEUTRON).await {
+            return Ok(None);
+        }
+        let (ids, has_default_policy) = (ids.cloned().unwrap_or_default(), lookups.settings.default_port_policy);
+        Ok(Some(Self { session, subject, ids, ranges, has_default_policy, subnets: OnceCell::new(), until, _permit: permit }))
+    }
+
+    async fn verdict(&self, checks: Vec<BoxFuture<'_, Option<String>>>) -> Result<(), Error> {
+        let obstacles = join_all(Vec::from_iter(checks.into_iter().map(|check| timeout_at(self.until, check)))).await;
+        obstacles.into_iter().flatten().flatten().next().map_or(Ok(()), |obstacle| Err(Error::invalid(obstacle)))
+    }
+
     fn label(&self, label: Label) -> Option<&str> {
         label.given(&self.subject.cluster.labels).filter(|_| label.applies(self.subject))
     }
@@ -57,24 +114,40 @@ impl Survey<'_> {
         Some(resource["project_id"].as_str()? == self.session.granted().await.ok()?.token.project.as_ref()?.id)
     }
 
-    async fn ipv4_subnets(&self, network: &str) -> Option<Vec<(Value, Cidr)>> {
-        let subnets = Collection::SUBNETS.with(&self.session, "network_id", network).await.ok()?;
-        Some(subnets.into_iter().filter_map(|subnet| network::parse(subnet["cidr"].as_str()?).map(|range| (subnet, range))).collect())
+    async fn subnets(&self) -> Option<&Subnets> {
+        let network = self.ids.fixed_network.as_ref()?;
+        self.subnets.get_or_init(|| Subnets::of(&self.session, network).map(Result::ok)).await.as_ref()
     }
 
-    /// Returns the candidates for the nodes' subnet in `fixed_network`.
-    async fn fixed_subnets(&self) -> Option<Vec<(Value, Cidr)>> {
-        let mut subnets = self.ipv4_subnets(self.ids.fixed_network.as_ref()?).await?;
-        subnets.retain(|(subnet, _)| self.ids.fixed_subnet.as_ref().is_none_or(|id| subnet["id"] == *id));
-        Some(subnets)
+    async fn fixed_subnet(&self) -> Option<Result<&Value, String>> {
+        Some(self.subnets().await?.only_ipv4(self.ids.fixed_subnet.as_deref()))
+    }
+
+    async fn range_of_nodes(&self) -> Option<Cidr> {
+        match self.subject.cluster.fixed_network {
+            Some(_) => range_of(self.fixed_subnet().await?.ok()?),
+            None => labels::FIXED_SUBNET_CIDR.cidr(&self.subject.cluster.labels).ok(),
+        }
+    }
+
+    async fn room(&self, nodes: u32) -> Option<String> {
+        let (cluster, range) = (self.subject.cluster, self.range_of_nodes().await?);
+        let size = match cluster.fixed_network {
+            Some(_) => pool_size(self.fixed_subnet().await?.ok()?)?,
+            // Without those of the network, the broadcast, the router and DHCP.
+            None => (1_u64 << (32 - range.prefix_len())).saturating_sub(4),
+        };
+        // A chosen address may lie outside the pools.
+        let needed = u64::from(nodes) + u64::from(cluster.master_lb_enabled && self.label(API_SERVER_FIXED_IP).is_none());
+        (size < needed).then(|| format!("the nodes' subnet {range} has {size} of the {needed} addresses that the cluster needs"))
     }
 
     async fn subnet(&self) -> Option<String> {
-        let (cluster, subnets) = (self.subject.cluster, self.fixed_subnets().await?);
-        let [(subnet, range)] = &subnets[..] else {
-            return Some(format!("{} IPv4 subnets of fixed_network match; set fixed_subnet to one of that network", subnets.len()));
+        let (cluster, subnet) = match self.fixed_subnet().await? {
+            Ok(subnet) => (self.subject.cluster, subnet),
+            Err(obstacle) => return Some(obstacle),
         };
-        if let Err(overlap) = self.ranges?.check_subnet(*range) {
+        if let Err(overlap) = self.ranges?.check_subnet(range_of(subnet)?) {
             return Some(overlap);
         }
         let for_api = self.label(API_SERVER_FLOATING_IP).is_some() || labels::MASTER_LB_FLOATING_IP_ENABLED.is_on(&cluster.labels);
@@ -82,30 +155,25 @@ impl Survey<'_> {
         if !((cluster.floating_ip_enabled || (cluster.master_lb_enabled && for_api)) && self.owns(subnet).await?) {
             return None;
         }
-        let ports = Collection::PORTS.with(&self.session, "network_id", subnet["network_id"].as_str()?).await.ok()?;
-        let has_router = ports.iter().any(|port| port["device_owner"].as_str().is_some_and(|owner| owner.contains("router")));
-        (!has_router).then(|| "floating IPs need a router on fixed_network; add one, or do without them".to_owned())
-    }
-
-    async fn extra_networks(&self) -> Option<String> {
-        let (labels, ranges) = (&self.subject.cluster.labels, self.ranges?);
-        let idents = labels::extra_networks(labels).list(labels).ok().filter(|idents| !idents.is_empty())?;
-        let of_nodes = match self.subject.cluster.fixed_network {
-            Some(_) => self.fixed_subnets().await?.first()?.1,
-            None => labels::FIXED_SUBNET_CIDR.cidr(labels).ok()?,
-        };
-        for ident in idents {
-            let (found, name) = (Collection::NETWORKS.named(&self.session, ident).await.ok()?.pop()?, shortened(ident));
-            if found["shared"] == false && !self.owns(&found).await? {
-                return Some(format!("the extra network {name} belongs to another project, and is not shared"));
-            }
-            for (_, range) in self.ipv4_subnets(found["id"].as_str()?).await? {
-                if let Some(taken) = [of_nodes, ranges.pods.1, ranges.services.1].into_iter().find(|own| network::overlap(*own, range)) {
-                    return Some(format!("the subnet {range} of the extra network {name} overlaps the cluster's range {taken}"));
-                }
+        for owner in ROUTER_PORTS {
+            let query = [("network_id", subnet["network_id"].as_str()?), ("device_owner", owner)];
+            if !Collection::PORTS.list(&self.session, &query).await.ok()?.is_empty() {
+                return None;
             }
         }
-        None
+        Some("floating IPs need a router on fixed_network; add one, or do without them".to_owned())
+    }
+
+    async fn extra_network(&self, ident: &str) -> Option<String> {
+        let (found, name) = (Collection::NETWORKS.named(&self.session, ident).await.ok()?.pop()?, shortened(ident));
+        if self.has_default_policy && found["shared"] == false && !self.owns(&found).await? {
+            return Some(format!("the extra network {name} belongs to another project, and is not shared"));
+        }
+        let own = [self.range_of_nodes().await, Some(self.ranges?.pods.1), Some(self.ranges?.services.1)];
+        Subnets::of(&self.session, found["id"].as_str()?).await.ok()?.ipv4().filter_map(range_of).find_map(|range| {
+            let taken = own.into_iter().flatten().find(|own| network::overlap(*own, range))?;
+            Some(format!("the subnet {range} of the extra network {name} overlaps the cluster's range {taken}"))
+        })
     }
 
     async fn pool(&self, ident: &str) -> Option<String> {
@@ -145,34 +213,29 @@ impl Survey<'_> {
         self.session.lacks(Target::CINDER).await.then(|| format!("{name} needs Cinder, which this cloud lacks"))
     }
 
-    /// Neutron's default policy leaves some fields of a port to the network's owner. With `port_security=true`, the user knows better.
+    /// Neutron's default policy leaves some fields of a port to the network's owner.
     async fn network(&self) -> Option<String> {
-        let network = Collection::NETWORKS.show(&self.session, self.ids.fixed_network.as_ref()?, "").await.ok()??;
-        let is_own = self.owns(&network).await?;
-        let (is_filtered, chosen) = (network["port_security_enabled"] != false, self.label(PORT_SECURITY));
-        let (wants_filter, uses_keepalived) =
-            (PORT_SECURITY.is_on(&self.subject.cluster.labels), labels::uses_keepalived(self.subject.cluster));
-        let problem = match (is_filtered, wants_filter) {
-            _ if is_own || (chosen.is_some() && wants_filter) => return None,
-            _ if network["shared"] == false => "is not shared; if Neutron's policy permits ports there, set the label port_security=true",
-            (false, true) => {
-                "has no port security; set the label port_security to false, or to true if Neutron's policy lets you turn it on"
-            }
+        let id = self.ids.fixed_network.as_ref().filter(|_| self.has_default_policy)?;
+        let network = Collection::NETWORKS.show(&self.session, id, "").await.ok()??;
+        let (is_own, uses_keepalived) = (self.owns(&network).await?, labels::uses_keepalived(self.subject.cluster));
+        let problem = match (network["port_security_enabled"] != false, PORT_SECURITY.is_on(&self.subject.cluster.labels)) {
+            _ if is_own => return None,
+            _ if network["shared"] == false => "is not shared",
+            (false, true) => "has no port security; set the label port_security=false",
             (true, false) => "only that project can turn port security off; remove the label port_security",
-            (true, true) if uses_keepalived => {
-                "keepalived needs allowed address pairs; if Neutron's policy permits those, set the label port_security=true"
-            }
+            (true, true) if uses_keepalived => "only that project can set the allowed address pairs that keepalived needs",
             _ if uses_keepalived && self.label(API_SERVER_FIXED_IP).is_some() => {
                 "only that project can choose a port's address; remove the label api_server_fixed_ip"
             }
             _ => return None,
         };
-        Some(format!("fixed_network belongs to another project, and {problem}"))
+        let remedy = "if Neutron's policy permits more, an operator can turn lookups.default_port_policy off";
+        Some(format!("fixed_network belongs to another project, and {problem} ({remedy})"))
     }
 
     async fn fixed_ip(&self) -> Option<String> {
         let (address, network) = (self.label(API_SERVER_FIXED_IP)?, self.ids.fixed_network.as_deref()?);
-        let subnet = Collection::SUBNETS.show(&self.session, self.ids.fixed_subnet.as_ref()?, "").await.ok()??;
+        let subnet = self.fixed_subnet().await?.ok()?;
         let query = [("network_id", network), ("fixed_ips", &format!("ip_address={address}"))];
         let is_taken = subnet["gateway_ip"] == address || !Collection::PORTS.list(&self.session, &query).await.ok()?.is_empty();
         is_taken.then(|| API_SERVER_FIXED_IP.invalid(format_args!("a free address, but {address} is in use")).to_string())
@@ -191,12 +254,7 @@ impl Survey<'_> {
         if let Some(pool) = self.label(FIXED_SUBNET_IPV6_POOL) {
             return self.pool(pool).await;
         }
-        let network = self.ids.fixed_network.as_ref().filter(|_| labels::is_dual_stack(self.subject.cluster))?;
-        let mut subnets = Collection::SUBNETS.with(&self.session, "network_id", network).await.ok()?;
-        subnets.retain(|subnet| subnet["ip_version"] == 6);
-        let [subnet] = &subnets[..] else {
-            return Some(format!("dual_stack needs one IPv6 subnet in fixed_network, which has {}", subnets.len()));
-        };
-        self.ipv6_overlap(&subnet["cidr"])
+        let subnets = self.subnets().await.filter(|_| labels::is_dual_stack(self.subject.cluster))?;
+        subnets.only_ipv6().map_or_else(Some, |subnet| self.ipv6_overlap(&subnet["cidr"]))
     }
 }

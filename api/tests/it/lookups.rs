@@ -185,6 +185,43 @@ async fn a_cluster_that_the_cloud_cannot_serve_is_refused_with_the_cause() {
 }
 
 #[tokio::test]
+async fn each_check_of_the_cloud_follows_its_setting() {
+    let pools = json!([{"start": "192.0.2.2", "end": "192.0.2.2"}]);
+    let obstacles = [
+        ("networks", json!({"project_id": "operator", "shared": false}), "is not shared", true),
+        ("networks", json!({"project_id": "operator", "port_security_enabled": false}), "has no port security", true),
+        ("subnets", json!({"allocation_pools": pools}), "1 of the 2 addresses", false),
+        ("ports", json!({"device_owner": "compute:nova"}), "need a router", false),
+    ];
+    for (check_cloud, default_port_policy) in [(true, true), (true, false), (false, true)] {
+        let mut bed = bed(LookupSettings { check_cloud, default_port_policy, ..LookupSettings::default() }, Duration::ZERO).await;
+        bed.server = with_driver(bed.server, "openstack").await;
+        let post = async |path: &str, body: &str| bed.server.post(path, body).at("1.14").send().await;
+        let body = template(json!({"coe": "kubernetes", "driver": "openstack", "floating_ip_enabled": true, "keypair_id": null}));
+        place_subnet(&bed);
+        let project = post("/v1/clustertemplates", &body).await.is(201).json()["project_id"].clone();
+        bed.resources("subnets", |all| all[0]["project_id"] = project);
+        bed.resources("ports", |all| {
+            all.push(json!({"id": "r", "network_id": "n2", "device_owner": "network:ha_router_replicated_interface"}))
+        });
+        post("/v1/clusters", &cluster(json!({}))).await.is(202);
+        for (kind, fields, cause, is_of_policy) in &obstacles {
+            let before = bed.resources(kind, |all| all.clone());
+            bed.resources(kind, |all| {
+                all.iter_mut().for_each(|one| one.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone()))
+            });
+            let response = post("/v1/clusters", &cluster(json!({}))).await;
+            if check_cloud && (default_port_policy || !is_of_policy) {
+                refused(response, 400, cause);
+            } else {
+                response.is(202);
+            }
+            bed.resources(kind, |all| *all = before);
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_label_that_names_a_missing_resource_is_refused_in_creations_changes_and_groups() {
     let mut bed = forgetful().await;
     bed.server = with_driver(bed.server, "openstack").await;
@@ -206,10 +243,12 @@ async fn a_label_that_names_a_missing_resource_is_refused_in_creations_changes_a
     }
     post("/v1/clusters", &cluster(json!({"labels": {"availability_zones": "nova", "api_server_fixed_ip": "192.0.2.9"}}))).await.is(202);
     settled(&bed.server, "/v1/clusters/c", "CREATE_COMPLETE").await;
-    for (name, value) in of_groups {
+    bed.resources("networks", |all| all.push(json!({"id": "n5", "name": "foreign", "project_id": "operator", "shared": false})));
+    let unsuitable = [("extra_network_names", "inner", "overlaps"), ("extra_network_names", "foreign", "not shared")];
+    for (name, value, cause) in of_groups.map(|(name, value)| (name, value, "moon")).into_iter().chain(unsuitable) {
         let patch = json!([{"op": "add", "path": format!("/labels/{name}"), "value": value}]);
-        refused(bed.server.patch("/v1/clusters/c", &patch.to_string()).send().await, 400, "moon");
-        refused(post("/v1/clusters/c/nodegroups", &json!({"name": "g", "labels": {name: value}}).to_string()).await, 400, "moon");
+        refused(bed.server.patch("/v1/clusters/c", &patch.to_string()).send().await, 400, cause);
+        refused(post("/v1/clusters/c/nodegroups", &json!({"name": "g", "labels": {name: value}}).to_string()).await, 400, cause);
     }
 }
 

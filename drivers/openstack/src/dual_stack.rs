@@ -7,7 +7,7 @@ use infrastructure::{
     spec::{Ipv6Subnet, Network},
 };
 use labels::{DUAL_STACK, FIXED_SUBNET_IPV6_CIDR, FIXED_SUBNET_IPV6_POOL, KUBECONTROLLER_OPTIONS, POD_IPV6_CIDR, SERVICE_IPV6_CIDR};
-use openstack_client::{Collection, Session};
+use openstack_client::{Collection, Session, Subnets};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -55,11 +55,8 @@ pub(super) async fn resolve(session: &Session, desired: &DesiredCluster, network
             (Ipv6Subnet::Pool(id(&find(session, Collection::SUBNET_POOLS, "subnet pool", pool).await?)), false)
         }
         (Network::Existing { network, .. }, _) => {
-            let mut subnets = Collection::SUBNETS.with(session, "network_id", network).await.map_err(failed("the network's subnets"))?;
-            subnets.retain(|subnet| subnet["ip_version"] == 6);
-            let [subnet] = subnets.as_slice() else {
-                return Err(Error::Refused(format!("dual_stack needs one IPv6 subnet in fixed_network, which has {}", subnets.len())));
-            };
+            let subnets = Subnets::of(session, network).await.map_err(failed("the network's subnets"))?;
+            let subnet = subnets.only_ipv6().map_err(Error::Refused)?;
             labels::check_ipv6_ranges(labels, subnet["cidr"].as_str().and_then(|range| range.parse().ok()))?;
             (Ipv6Subnet::Existing(id(subnet)), subnet["enable_dhcp"] == false)
         }

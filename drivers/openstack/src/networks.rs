@@ -7,7 +7,7 @@ use labels::{
     API_SERVER_FIXED_IP, API_SERVER_FLOATING_IP, EXTRA_NETWORK_PORT_TYPE, EXTRA_SECURITY_GROUPS, Label, Labels, MASTER_LB_FLAVOR,
     MASTER_LB_FLOATING_IP_ENABLED, MASTER_LB_TYPE, PORT_SECURITY, SSH_ALLOWED_CIDRS,
 };
-use openstack_client::{Collection, Session, neutron};
+use openstack_client::{Collection, Session, Subnets, neutron};
 use serde_json::Value;
 
 use super::resolve::{api_port, failed, only};
@@ -128,16 +128,7 @@ pub(super) async fn of_nodes(session: &Session, desired: &DesiredCluster) -> Res
     let (ident, wanted) = (desired.spec.fixed_network.as_deref().unwrap_or_default(), desired.spec.fixed_subnet.as_deref());
     let network =
         only("network", ident, neutron::networks(session, ident).await.map_err(failed("the network"))?.into_iter().map(|found| found.id))?;
-    let mut subnets = Collection::SUBNETS.list(session, &[("network_id", &network)]).await.map_err(failed("the network's subnets"))?;
-    subnets.retain(|subnet| {
-        subnet["network_id"] == network
-            && subnet["ip_version"] != 6
-            && wanted.is_none_or(|wanted| subnet["id"] == wanted || subnet["name"] == wanted)
-    });
-    match subnets.as_slice() {
-        [subnet] => Ok((Network::Existing { network, subnet: id(subnet) }, subnet["enable_dhcp"] == false)),
-        _ => {
-            Err(Error::Refused(format!("{} IPv4 subnets of the network {ident:?} match; set fixed_subnet to the ID of one", subnets.len())))
-        }
-    }
+    let subnets = Subnets::of(session, &network).await.map_err(failed("the network's subnets"))?;
+    let subnet = subnets.only_ipv4(wanted).map_err(Error::Refused)?;
+    Ok((Network::Existing { network, subnet: id(subnet) }, subnet["enable_dhcp"] == false))
 }

@@ -301,8 +301,9 @@ async fn images(call: &Call<'_>, scope: Scope<'_>, (template, group): (&str, Opt
         (template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default().spec, cluster.wanted.labels.clone());
     drop(reading);
     cluster::upgrade::relabel(&mut labels, &from, &template.spec, true);
-    let subject = (cluster.driver.as_str(), Subject { cluster: &cluster.wanted, template: &from });
-    lookup::in_labels(call, subject, Setting::Label, (&cluster.wanted.labels, &labels)).await?;
+    let subject = Subject { cluster: &cluster.wanted, template: &from };
+    let candidate = admission::candidate(call, &cluster.driver, subject, cluster.resolved.as_deref());
+    lookup::in_labels(call, candidate, Setting::Label, (&cluster.wanted.labels, &labels)).await?;
     // An additional group follows the masters to the very image that they run.
     let of_masters = cluster.resolved.and_then(|ids| ids.image).filter(|_| group.is_some_and(|group| !group.is_default));
     let name = template.spec.image_id;

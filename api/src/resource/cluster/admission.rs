@@ -7,6 +7,7 @@ use std::net::Ipv4Addr;
 use labels::{Kind, Labels};
 use model::{
     Class, View,
+    cluster::resolved::ResolvedIds,
     cluster::{Cluster, ClusterSpec},
     defaults,
     driver::{Setting, Subject},
@@ -20,6 +21,7 @@ use model::{
 use super::driver;
 use crate::{
     error::Error,
+    lookup::Candidate,
     rest::{
         call::Call,
         decode::{ValidationErrors, fields::shortened},
@@ -134,7 +136,12 @@ pub(super) fn fixed_subnet(call: &Call<'_>, driver: &str, subject: Subject<'_>, 
     ranges(call, driver, subject).map_or(Ok(()), |ranges| ranges.check_subnet(subnet).map_err(Error::invalid))
 }
 
-pub(super) fn ranges(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> Option<ClusterRanges> {
+/// Describes a cluster for the lookups.
+pub(crate) fn candidate<'a>(call: &Call<'_>, driver: &'a str, subject: Subject<'a>, ids: Option<&'a ResolvedIds>) -> Candidate<'a> {
+    Candidate { driver, subject, ids, ranges: ranges(call, driver, subject) }
+}
+
+fn ranges(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> Option<ClusterRanges> {
     driver::capabilities(call, driver)?.ranges(subject)
 }
 

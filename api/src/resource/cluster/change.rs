@@ -121,11 +121,12 @@ pub(super) fn of_only_master(
 /// Checks the resources that labels name for the first time, which includes the labels that have had no effect so far.
 async fn look_up_labels(call: &Call<'_>, before: Records<'_>, after: Records<'_>) -> Result<(), Error> {
     let (old, new) = (&before.cluster.wanted, &after.cluster.wanted);
-    let subject = (after.cluster.driver.as_str(), Subject { cluster: new, template: after.template });
-    lookup::in_labels(call, subject, Setting::Label, (&labels::active(old, &old.labels), &new.labels)).await?;
+    let subject = Subject { cluster: new, template: after.template };
+    let candidate = admission::candidate(call, &after.cluster.driver, subject, after.cluster.resolved.as_deref());
+    lookup::in_labels(call, candidate, Setting::Label, (&labels::active(old, &old.labels), &new.labels)).await?;
     for (previous, group) in before.groups.iter().zip(after.groups) {
         if !group.is_default {
-            lookup::in_labels(call, subject, Setting::Group, (&labels::active(old, &previous.labels), &group.labels)).await?;
+            lookup::in_labels(call, candidate, Setting::Group, (&labels::active(old, &previous.labels), &group.labels)).await?;
         }
     }
     Ok(())

@@ -161,8 +161,10 @@ async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateReques
         versions::create(&command.spec, facts.kube_version)?;
     }
     facts.subnet.as_ref().map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, range))?;
-    lookup::in_labels(call, (&command.driver, subject), Setting::Label, (&labels::Labels::new(), &command.spec.labels)).await?;
-    Box::pin(lookup::check_cloud(call, subject, &facts, admission::ranges(call, &command.driver, subject))).await?;
+    facts.check_master_image(&command.spec)?;
+    let candidate = admission::candidate(call, &command.driver, subject, Some(&facts.ids));
+    lookup::in_labels(call, candidate, Setting::Label, (&labels::Labels::new(), &command.spec.labels)).await?;
+    Box::pin(lookup::check_cloud(call, candidate, command.node_count.saturating_add(command.master_count))).await?;
     trust::check_caller(call, command.secrets.as_ref()).await?;
     if driver::creates_servers(call, &command.driver) && facts.ids != ResolvedIds::default() {
         command.resolved = Some(Box::new(facts.ids));

@@ -218,8 +218,9 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     let inherited = cluster.resolved.as_ref().and_then(|ids| ids.flavor.as_deref()).or(cluster.wanted.flavor_id.as_deref());
     let flavor = request.flavor_id.as_deref().or(inherited.filter(|_| loses_volume && driver::creates_servers(call, &cluster.driver)));
     let facts = lookup::machines(call, flavor, request.image_id.as_deref(), &group.labels).await?;
-    let subject = (cluster.driver.as_str(), Subject { cluster: &cluster.wanted, template: &template.spec });
-    lookup::in_labels(call, subject, Setting::Group, (&labels::Labels::new(), &group.labels)).await?;
+    let subject = Subject { cluster: &cluster.wanted, template: &template.spec };
+    let candidate = admission::candidate(call, &cluster.driver, subject, cluster.resolved.as_deref());
+    lookup::in_labels(call, candidate, Setting::Group, (&labels::Labels::new(), &group.labels)).await?;
     versions::create_group(call, (&cluster, &template.spec), &group, facts.kube_version)?;
     if driver::creates_servers(call, &cluster.driver) {
         let inherited = cluster.resolved.as_deref().cloned().unwrap_or_default();
