@@ -71,6 +71,9 @@ pub(super) struct Addon {
     /// Values that are merged over `values` in a dual-stack cluster.
     #[serde(default)]
     pub(super) dual_stack_values: Map<String, Value>,
+    /// Values that are merged over `values` if the masters share a virtual IP.
+    #[serde(default)]
+    pub(super) keepalived_values: Map<String, Value>,
 }
 
 /// A catalog file, whose entries may be partial.
@@ -196,6 +199,7 @@ impl Addon {
         }
         let mut known: BTreeMap<&str, &str> = PLACEHOLDERS.iter().map(|name| (*name, "")).collect();
         values::expand(&self.values, &known).map_err(|reason| format!("values: {reason}"))?;
+        values::expand(&self.keepalived_values, &known).map_err(|reason| format!("keepalived_values: {reason}"))?;
         known.insert(VALUE, "");
         values::expand(&self.dual_stack_values, &known).map_err(|reason| format!("dual_stack_values: {reason}"))?;
         for (label, values) in &self.label_values {

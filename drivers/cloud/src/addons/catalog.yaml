@@ -26,8 +26,8 @@ addons:
       podCidrv6: ${value}
       # Takes the source address of the default route, and sends nothing. Otherwise flannel needs such a route for IPv6, and prefers a virtual IP.
       flannel: &by_route { args: [--ip-masq, --kube-subnet-mgr, --iface-can-reach=192.0.2.1] }
+    keepalived_values: { flannel: *by_route }
     label_values:
-      master_lb_type: { flannel: *by_route }
       container_infra_prefix:
         flannel:
           image: { repository: "${value}/flannel" }

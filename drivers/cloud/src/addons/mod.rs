@@ -245,6 +245,9 @@ impl Addon {
             known.insert(values::VALUE, &pods);
             values::merge(&mut merged, values::expand(&self.dual_stack_values, &known).map_err(Error::Refused)?);
         }
+        if ::labels::uses_keepalived(&desired.spec) {
+            values::merge(&mut merged, values::expand(&self.keepalived_values, known).map_err(Error::Refused)?);
+        }
         for (label, more) in &self.label_values {
             let Some(value) = labels::value(desired, label)? else { continue };
             let mut known = known.clone();

@@ -97,6 +97,15 @@ fn each_network_chart_gets_ipv6_unless_its_cluster_is_older_than_the_label() {
 }
 
 #[test]
+fn flannel_avoids_a_virtual_ip_only_where_there_is_one() {
+    for (kind, version, expected) in [("keepalived", model::VERSION, true), ("octavia", model::VERSION, false), ("keepalived", 0, false)] {
+        let mut desired = cluster("flannel", &[("master_lb_type", kind), ("flannel_chart_enabled", "true")]);
+        desired.spec.created_version = version;
+        assert_eq!(release(&plan(&desired), "flannel").1.pointer("/flannel/args").is_some(), expected, "{kind} at {version}");
+    }
+}
+
+#[test]
 fn all_add_ons_with_all_their_labels_fit_into_user_data() {
     let tags = DEFAULT.addons.values().flat_map(Addon::labels).filter(|label| label.ends_with("_tag")).map(|label| (label, "v1.34.10"));
     let registry = [("container_infra_prefix", "registry.a-rather-long-name.example.org:5000/mirrors/kubernetes/")];
