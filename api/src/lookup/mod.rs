@@ -7,7 +7,7 @@
 //! * Lookups are read-only.
 //! * Hits are cached per token for [`Settings::cache_ttl`]. Misses are never cached, because users create the resource and retry.
 //! * A request's lookups run concurrently, bounded by [`Settings::wait`] and the request's deadline. A timeout is a 503 with `Retry-After`,
-//!   never a success or a 500. Only the checks of [`suitability`] pass on a timeout.
+//!   never a success or a 500. Only a slow read in [`suitability`] refuses nothing.
 //! * Concurrent requests with the same token and reference share one lookup.
 //! * While Keystone is down, a cached catalog stays valid for another [`Settings::grace`].
 //! * An update checks only the fields it changes, so a template whose image is gone can still be renamed or hidden.

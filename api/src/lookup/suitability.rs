@@ -27,6 +27,7 @@ use crate::{
     rest::{call::Call, decode::fields::shortened},
 };
 
+const POLICY_REMEDY: &str = "if Neutron's policy permits more, an operator can turn lookups.default_port_policy off";
 const ROUTER_PORTS: [&str; 3] =
     ["network:router_interface", "network:router_interface_distributed", "network:ha_router_replicated_interface"];
 
@@ -34,6 +35,8 @@ const ROUTER_PORTS: [&str; 3] =
 #[derive(Clone, Copy)]
 pub(crate) struct Candidate<'a> {
     pub(crate) driver: &'a str,
+    /// The cluster's, which need not be an administrator's own.
+    pub(crate) project: &'a str,
     pub(crate) subject: Subject<'a>,
     pub(crate) ids: Option<&'a ResolvedIds>,
     pub(crate) ranges: Option<ClusterRanges>,
@@ -42,6 +45,7 @@ pub(crate) struct Candidate<'a> {
 /// A method that returns a text returns an obstacle.
 struct Survey<'a> {
     session: Session,
+    project: &'a str,
     subject: Subject<'a>,
     ids: ResolvedIds,
     ranges: Option<ClusterRanges>,
@@ -88,7 +92,7 @@ fn pool_size(subnet: &Value) -> Option<u64> {
 }
 
 impl<'a> Survey<'a> {
-    async fn begin(call: &'a Call<'_>, Candidate { subject, ids, ranges, .. }: Candidate<'a>) -> Result<Option<Self>, Error> {
+    async fn begin(call: &'a Call<'_>, Candidate { project, subject, ids, ranges, .. }: Candidate<'a>) -> Result<Option<Self>, Error> {
         let is_on = |settings: &super::Settings| settings.check_cloud && settings.services.contains(&Service::Neutron);
         let Some(lookups) = call.app.settings.lookups.as_ref().filter(|lookups| is_on(&lookups.settings)) else { return Ok(None) };
         let until = Instant::now() + lookups.settings.wait.min(call.deadline.saturating_duration_since(Instant::now()) / 2);
@@ -98,7 +102,7 @@ impl<'a> Survey<'a> {
             return Ok(None);
         }
         let (ids, has_default_policy) = (ids.cloned().unwrap_or_default(), lookups.settings.default_port_policy);
-        Ok(Some(Self { session, subject, ids, ranges, has_default_policy, subnets: OnceCell::new(), until, _permit: permit }))
+        Ok(Some(Self { session, project, subject, ids, ranges, has_default_policy, subnets: OnceCell::new(), until, _permit: permit }))
     }
 
     async fn verdict(&self, checks: Vec<BoxFuture<'_, Option<String>>>) -> Result<(), Error> {
@@ -110,8 +114,8 @@ impl<'a> Survey<'a> {
         label.given(&self.subject.cluster.labels).filter(|_| label.applies(self.subject))
     }
 
-    async fn owns(&self, resource: &Value) -> Option<bool> {
-        Some(resource["project_id"].as_str()? == self.session.granted().await.ok()?.token.project.as_ref()?.id)
+    fn owns(&self, resource: &Value) -> Option<bool> {
+        Some(resource["project_id"].as_str()? == self.project)
     }
 
     async fn subnets(&self) -> Option<&Subnets> {
@@ -152,7 +156,7 @@ impl<'a> Survey<'a> {
         }
         let for_api = self.label(API_SERVER_FLOATING_IP).is_some() || labels::MASTER_LB_FLOATING_IP_ENABLED.is_on(&cluster.labels);
         // Only the owner sees all ports.
-        if !((cluster.floating_ip_enabled || (cluster.master_lb_enabled && for_api)) && self.owns(subnet).await?) {
+        if !((cluster.floating_ip_enabled || (cluster.master_lb_enabled && for_api)) && self.owns(subnet)?) {
             return None;
         }
         for owner in ROUTER_PORTS {
@@ -166,8 +170,8 @@ impl<'a> Survey<'a> {
 
     async fn extra_network(&self, ident: &str) -> Option<String> {
         let (found, name) = (Collection::NETWORKS.named(&self.session, ident).await.ok()?.pop()?, shortened(ident));
-        if self.has_default_policy && found["shared"] == false && !self.owns(&found).await? {
-            return Some(format!("the extra network {name} belongs to another project, and is not shared"));
+        if self.has_default_policy && found["shared"] == false && !self.owns(&found)? {
+            return Some(format!("the extra network {name} belongs to another project, and is not shared ({POLICY_REMEDY})"));
         }
         let own = [self.range_of_nodes().await, Some(self.ranges?.pods.1), Some(self.ranges?.services.1)];
         Subnets::of(&self.session, found["id"].as_str()?).await.ok()?.ipv4().filter_map(range_of).find_map(|range| {
@@ -217,7 +221,7 @@ impl<'a> Survey<'a> {
     async fn network(&self) -> Option<String> {
         let id = self.ids.fixed_network.as_ref().filter(|_| self.has_default_policy)?;
         let network = Collection::NETWORKS.show(&self.session, id, "").await.ok()??;
-        let (is_own, uses_keepalived) = (self.owns(&network).await?, labels::uses_keepalived(self.subject.cluster));
+        let (is_own, uses_keepalived) = (self.owns(&network)?, labels::uses_keepalived(self.subject.cluster));
         let problem = match (network["port_security_enabled"] != false, PORT_SECURITY.is_on(&self.subject.cluster.labels)) {
             _ if is_own => return None,
             _ if network["shared"] == false => "is not shared",
@@ -229,8 +233,7 @@ impl<'a> Survey<'a> {
             }
             _ => return None,
         };
-        let remedy = "if Neutron's policy permits more, an operator can turn lookups.default_port_policy off";
-        Some(format!("fixed_network belongs to another project, and {problem} ({remedy})"))
+        Some(format!("fixed_network belongs to another project, and {problem} ({POLICY_REMEDY})"))
     }
 
     async fn fixed_ip(&self) -> Option<String> {

@@ -250,6 +250,11 @@ async fn a_label_that_names_a_missing_resource_is_refused_in_creations_changes_a
         refused(bed.server.patch("/v1/clusters/c", &patch.to_string()).send().await, 400, cause);
         refused(post("/v1/clusters/c/nodegroups", &json!({"name": "g", "labels": {name: value}}).to_string()).await, 400, cause);
     }
+    // The cluster's project counts, not the administrator's.
+    bed.cloud.cloud(|cloud| cloud.identity.add_token("root", fake::describe_token("root", fake::Scope::Project("operator"), cloud::ADMIN)));
+    let path = format!("/v1/clusters/{}", bed.server.get("/v1/clusters/c").send().await.json()["uuid"].as_str().unwrap());
+    let patch = json!([{"op": "add", "path": "/labels/extra_network_names", "value": "foreign"}]);
+    refused(bed.server.patch(&path, &patch.to_string()).as_("root").send().await, 400, "not shared");
 }
 
 #[tokio::test]

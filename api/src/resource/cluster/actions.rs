@@ -302,7 +302,7 @@ async fn images(call: &Call<'_>, scope: Scope<'_>, (template, group): (&str, Opt
     drop(reading);
     cluster::upgrade::relabel(&mut labels, &from, &template.spec, true);
     let subject = Subject { cluster: &cluster.wanted, template: &from };
-    let candidate = admission::candidate(call, &cluster.driver, subject, cluster.resolved.as_deref());
+    let candidate = admission::candidate(call, &cluster, subject);
     lookup::in_labels(call, candidate, Setting::Label, (&cluster.wanted.labels, &labels)).await?;
     // An additional group follows the masters to the very image that they run.
     let of_masters = cluster.resolved.and_then(|ids| ids.image).filter(|_| group.is_some_and(|group| !group.is_default));

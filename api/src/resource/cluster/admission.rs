@@ -7,7 +7,6 @@ use std::net::Ipv4Addr;
 use labels::{Kind, Labels};
 use model::{
     Class, View,
-    cluster::resolved::ResolvedIds,
     cluster::{Cluster, ClusterSpec},
     defaults,
     driver::{Setting, Subject},
@@ -136,9 +135,10 @@ pub(super) fn fixed_subnet(call: &Call<'_>, driver: &str, subject: Subject<'_>, 
     ranges(call, driver, subject).map_or(Ok(()), |ranges| ranges.check_subnet(subnet).map_err(Error::invalid))
 }
 
-/// Describes a cluster for the lookups.
-pub(crate) fn candidate<'a>(call: &Call<'_>, driver: &'a str, subject: Subject<'a>, ids: Option<&'a ResolvedIds>) -> Candidate<'a> {
-    Candidate { driver, subject, ids, ranges: ranges(call, driver, subject) }
+/// Describes a cluster with the settings of `subject` for the lookups.
+pub(crate) fn candidate<'a>(call: &Call<'_>, cluster: &'a Cluster, subject: Subject<'a>) -> Candidate<'a> {
+    let Cluster { driver, project_id, resolved, .. } = cluster;
+    Candidate { driver, project: project_id, subject, ids: resolved.as_deref(), ranges: ranges(call, driver, subject) }
 }
 
 fn ranges(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> Option<ClusterRanges> {

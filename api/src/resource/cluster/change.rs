@@ -122,7 +122,7 @@ pub(super) fn of_only_master(
 async fn look_up_labels(call: &Call<'_>, before: Records<'_>, after: Records<'_>) -> Result<(), Error> {
     let (old, new) = (&before.cluster.wanted, &after.cluster.wanted);
     let subject = Subject { cluster: new, template: after.template };
-    let candidate = admission::candidate(call, &after.cluster.driver, subject, after.cluster.resolved.as_deref());
+    let candidate = admission::candidate(call, after.cluster, subject);
     lookup::in_labels(call, candidate, Setting::Label, (&labels::active(old, &old.labels), &new.labels)).await?;
     for (previous, group) in before.groups.iter().zip(after.groups) {
         if !group.is_default {

@@ -162,7 +162,7 @@ async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateReques
     }
     facts.subnet.as_ref().map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, range))?;
     facts.check_master_image(&command.spec)?;
-    let candidate = admission::candidate(call, &command.driver, subject, Some(&facts.ids));
+    let candidate = lookup::Candidate { ids: Some(&facts.ids), ..admission::candidate(call, &details.cluster, subject) };
     lookup::in_labels(call, candidate, Setting::Label, (&labels::Labels::new(), &command.spec.labels)).await?;
     Box::pin(lookup::check_cloud(call, candidate, command.node_count.saturating_add(command.master_count))).await?;
     trust::check_caller(call, command.secrets.as_ref()).await?;

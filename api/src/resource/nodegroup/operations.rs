@@ -219,7 +219,7 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     let flavor = request.flavor_id.as_deref().or(inherited.filter(|_| loses_volume && driver::creates_servers(call, &cluster.driver)));
     let facts = lookup::machines(call, flavor, request.image_id.as_deref(), &group.labels).await?;
     let subject = Subject { cluster: &cluster.wanted, template: &template.spec };
-    let candidate = admission::candidate(call, &cluster.driver, subject, cluster.resolved.as_deref());
+    let candidate = admission::candidate(call, &cluster, subject);
     lookup::in_labels(call, candidate, Setting::Group, (&labels::Labels::new(), &group.labels)).await?;
     versions::create_group(call, (&cluster, &template.spec), &group, facts.kube_version)?;
     if driver::creates_servers(call, &cluster.driver) {
