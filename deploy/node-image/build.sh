@@ -6,14 +6,14 @@ fail() { echo "build.sh: $*" >&2; exit 1; }
 [ "$(id -u)" = 0 ] || fail "it needs root, for a loop device"
 [ -x "$1/bin/kubeadm" ] || fail "$1 has no bin/kubeadm; run download.sh first"
 [ -z "${NVIDIA_TOOLKIT:-}" ] || compgen -G "$NVIDIA_TOOLKIT/*.deb" >/dev/null || fail "NVIDIA_TOOLKIT names no directory with .deb files"
-for program in mmdebstrap qemu-img sfdisk mkfs.ext4 mformat systemctl; do
-    command -v $program >/dev/null || fail "$program is missing: apt-get install mmdebstrap qemu-utils fdisk e2fsprogs mtools systemd"
+for program in mmdebstrap qemu-img sfdisk mkfs.ext4 systemctl; do
+    command -v $program >/dev/null || fail "$program is missing: apt-get install mmdebstrap qemu-utils fdisk e2fsprogs systemd"
 done
 # In a mount namespace of its own, nothing stays mounted after a failure.
 [ -n "${NODE_IMAGE_UNSHARED:-}" ] || NODE_IMAGE_UNSHARED=1 exec unshare --mount "$0" "$@"
 
 programs=$1 output=$2 here=$(dirname "$(realpath "$0")")
-packages=$(grep -hv '^#' "$here"/{,machine-}packages.txt | paste -sd,) components=main,non-free-firmware format=qcow2
+packages=$(grep -hv '^#' "$here"/{,machine-}packages.txt | paste -sd,) components=main format=qcow2
 [[ $output != *.raw ]] || format=raw
 if [ -n "${NVIDIA_TOOLKIT:-}" ]; then
     packages+=,linux-headers-amd64,nvidia-kernel-dkms,nvidia-smi,libcuda1 components+=,contrib,non-free
@@ -26,6 +26,25 @@ clean_up() {
     rm -rf --one-file-system "$work"
 }
 trap clean_up EXIT
+
+mirror_has_firmware() {
+    case ${DEBIAN_MIRROR:-} in
+        '') true ;;
+        deb\ *) [[ $DEBIAN_MIRROR = *non-free-firmware* ]] ;;
+        *://*)
+            for name in InRelease Release; do
+                /usr/lib/apt/apt-helper -qq -oAPT::Sandbox::User=root download-file "${DEBIAN_MIRROR%/}/dists/bookworm/$name" "$work/Release" && break
+            done
+            grep -q '^Components:.*non-free-firmware' "$work/Release" ;;
+        *) grep -qs non-free-firmware "$DEBIAN_MIRROR" ;;
+    esac
+}
+warning=''
+if mirror_has_firmware; then
+    packages+=,$(grep -v '^#' "$here/firmware-packages.txt" | paste -sd,) components+=,non-free-firmware
+else
+    warning='DEBIAN_MIRROR has no component non-free-firmware, so the image lacks the firmware that bare metal may need'
+fi
 
 truncate --size=4G "$work/disk"
 # GRUB for BIOS, GRUB for UEFI, and the root file system, which is last so that it can grow.
@@ -70,16 +89,18 @@ for directory in dev proc sys; do mount --bind "/$directory" "$root/$directory";
 chroot "$root" grub-install --target=i386-pc --modules=part_gpt "$loop"
 chroot "$root" update-grub
 # Firmware without a boot entry starts BOOTX64.EFI. With mtools, the host's kernel needs no FAT.
-install -D "$root/usr/lib/grub/x86_64-efi/monolithic/grubx64.efi" "$work/EFI/BOOT/BOOTX64.EFI"
-install -D /dev/stdin "$work/EFI/debian/grub.cfg" <<GRUB
+install -D "$root/usr/lib/grub/x86_64-efi/monolithic/grubx64.efi" "$root/tmp/EFI/BOOT/BOOTX64.EFI"
+install -D /dev/stdin "$root/tmp/EFI/debian/grub.cfg" <<GRUB
 search --fs-uuid --set=root $(blkid --probe --output value --match-tag UUID "${loop}p3")
 configfile /boot/grub/grub.cfg
 GRUB
-mformat -i "${loop}p2" -F -v EFI -T "$(blockdev --getsz "${loop}p2")" -h 64 -s 32
-mcopy -i "${loop}p2" -s "$work/EFI" ::
+chroot "$root" mformat -i "${loop}p2" -F -v EFI -T "$(blockdev --getsz "${loop}p2")" -h 64 -s 32
+chroot "$root" mcopy -i "${loop}p2" -s /tmp/EFI ::
+rm -r "$root/tmp/EFI"
 # Deleted packages would still take space in the image. Not every file system can free it.
 sync --file-system "$root"
 fstrim "$root" || true
 umount --recursive "$root"
 qemu-img convert -f raw -O "$format" "$work/disk" "$output"
+[ -z "$warning" ] || echo "build.sh: warning: $warning" >&2
 echo "build.sh: wrote $output"

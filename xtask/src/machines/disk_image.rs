@@ -12,7 +12,7 @@ use crate::{
 
 /// Runs `deploy/node-image/build.sh`. The extension of `output` chooses the format.
 pub(crate) fn build(output: &str) -> Result<()> {
-    install::debian(&["mmdebstrap", "qemu-utils", "fdisk", "e2fsprogs", "mtools", "systemd"])?;
+    install::debian(&["mmdebstrap", "qemu-utils", "fdisk", "e2fsprogs", "systemd"])?;
     let ((_directory, programs), node, containerd) = (files::temporary()?, programs::node(CURRENT)?, containerd()?);
     ["bin", "cni"].iter().try_for_each(|name| files::link(&format!("{node}/{name}"), &format!("{programs}/{name}")))?;
     for name in ["containerd", "containerd-shim-runc-v2", "ctr"] {
