@@ -6,7 +6,7 @@ use super::{conformance, dependencies, docs, installation, integrations, lint, n
 use crate::{
     cargo::{self, program},
     checkpoint::Checkpoint,
-    command::{self, Command, Variables},
+    command::{self, Variables},
     files::{self, cache, target, variable},
     machines, node_image, package,
     services::{clients, keystone::Keystone, kubernetes::Kubernetes},
@@ -35,13 +35,15 @@ pub(crate) fn test() -> Result<()> {
     let steps = Steps::new(skips::TEST);
     let (_keystone, variables) = lint_and_build(&steps, &["jeroboam", "testkit", "sequences", "simulate", "chaos"])?;
     let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
-    steps.run("tests", || nextest::run(&[], &variables))?;
-    manual(&steps)?;
-    sequence_sample(&steps, &["--seconds", "60"])?;
-    simulations(&steps, 20, |command| command)?;
-    steps.run("chaos: failover, durability, real containers", || {
-        chaos(&program("jeroboam"), &variables, &[&["quick"], &campaigns[..]].concat())
-    })?;
+    let in_real_time = || {
+        steps.run("tests", || nextest::run(&[], &variables))?;
+        manual(&steps)?;
+        steps.run("chaos: failover, durability, real containers", || {
+            chaos(&program("jeroboam"), &variables, &[&["quick"], &campaigns[..]].concat())
+        })?;
+        sequence_sample(&steps, &["--seconds", "60"])
+    };
+    side_by_side(in_real_time, || simulations(&steps, 20))?;
     steps.summarize("test")
 }
 
@@ -65,8 +67,7 @@ fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
     steps.prepare("two clients as published", || clients::install(CLIENTS).map(|()| variables.extend(clients::variables())))?;
     steps.run("tests", || nextest::run(&["-E", OTHERS], &variables))?;
     sequence_sample(steps, &["--count", "300"])?;
-    // The simulations do not depend on real time, and the steps with real programs often wait for it.
-    side_by_side(|| with_real_programs(steps, &variables), || simulations(steps, 200, Command::in_idle_time))
+    side_by_side(|| with_real_programs(steps, &variables), || simulations(steps, 200))
 }
 
 fn sequence_sample(steps: &Steps, limit: &[&str]) -> Result<()> {
@@ -193,10 +194,11 @@ fn manual(steps: &Steps) -> Result<()> {
     steps.run("the manual: links and quickstart", || docs::check(&[]))
 }
 
-fn simulations(steps: &Steps, seeds: u32, prioritize: fn(Command) -> Command) -> Result<()> {
+/// They use only the processor time that other steps leave while those wait.
+fn simulations(steps: &Steps, seeds: u32) -> Result<()> {
     [("whole", "the whole product", seeds), ("power", "power loss", 5 * seeds)].into_iter().try_for_each(|(kind, subject, seeds)| {
         let (simulate, range) = (program("simulate"), format!("0..{seeds}"));
-        steps.run(&format!("simulation: {seeds} seeds of {subject}"), || prioritize(cmd!("{simulate} {kind} --seeds {range}")).run())
+        steps.run(&format!("simulation: {seeds} seeds of {subject}"), || cmd!("{simulate} {kind} --seeds {range}").in_idle_time().run())
     })
 }
 
