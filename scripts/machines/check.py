@@ -16,7 +16,6 @@ from typing import Any
 import openstack
 
 RUN = Path(os.environ["TEST_CLOUD_HOME"]) / "run"
-OVN = os.environ["TEST_CLOUD_NETWORK"] == "ovn"
 ZONES = os.environ["TEST_CLOUD_ZONES"] == "1"
 REACH_OUTSIDE = f"curl -sfo /dev/null -m 5 {os.environ['TEST_CLOUD_FILES_URL']}"
 # Each server answers on port 80 with its name, also after a restart.
@@ -138,9 +137,9 @@ def check_security_groups(demo: Tenant, one: Any, ports: list[Any]) -> str:
     return floating
 
 
-def check_balancer(demo: Tenant, one: Any, two: Any) -> None:
-    octavia = demo.cloud.load_balancer
-    balancer = octavia.create_load_balancer(vip_subnet_id=demo.subnet.id)
+def check_balancer(demo: Tenant, provider: str, one: Any, two: Any) -> None:
+    octavia, is_ovn = demo.cloud.load_balancer, provider == "ovn"
+    balancer = octavia.create_load_balancer(vip_subnet_id=demo.subnet.id, provider=provider)
     demo.later(expect, "the VIP port is removed", None, lambda: demo.neutron.find_port(balancer.vip_port_id))
     demo.later(octavia.delete_load_balancer, balancer, cascade=True)
 
@@ -151,12 +150,12 @@ def check_balancer(demo: Tenant, one: Any, two: Any) -> None:
         return result
 
     listener = change(octavia.create_listener, load_balancer_id=balancer.id, protocol="TCP", protocol_port=80)
-    pool = change(octavia.create_pool, listener_id=listener.id, protocol="TCP", lb_algorithm="SOURCE_IP_PORT" if OVN else "ROUND_ROBIN")
+    pool = change(octavia.create_pool, listener_id=listener.id, protocol="TCP", lb_algorithm="SOURCE_IP_PORT" if is_ovn else "ROUND_ROBIN")
     change(octavia.create_health_monitor, pool_id=pool.id, type="TCP", delay=1, timeout=1, max_retries=1)
     for address in ("10.0.0.11", "10.0.0.12"):
-        change(octavia.create_member, pool, address=address, protocol_port=80, subnet_id=demo.subnet.id if OVN else None)
+        change(octavia.create_member, pool, address=address, protocol_port=80, subnet_id=demo.subnet.id if is_ovn else None)
     floating = demo.floating_ip(balancer.vip_port_id)
-    if OVN:
+    if is_ovn:
         expect("a member's group applies to the client's own address", {None, "two"}, lambda: {ask(floating) for _ in range(6)})
         demo.allow(protocol="tcp", remote_ip_prefix="203.0.113.0/24")
     expect("the balancer uses both members", {"one", "two"}, lambda: {ask(floating) for _ in range(4)})
@@ -166,12 +165,12 @@ def check_balancer(demo: Tenant, one: Any, two: Any) -> None:
     demo.nova.stop_server(two)
     demo.settle(two, "SHUTOFF")
     expect("a stopped member gets no traffic", {"one"}, lambda: {ask(floating) for _ in range(16)})
-    if OVN:
+    if is_ovn:
         expect("the monitor reports it", {"ONLINE", "ERROR"}, lambda: {member.operating_status for member in octavia.members(pool)})
     demo.nova.start_server(two)
     expect("a started one does", {"one", "two"}, lambda: {ask(floating) for _ in range(4)})
     expect("and has a new boot id", True, lambda: shell(two, "cat /proc/sys/kernel/random/boot_id") not in (boot_id, None))
-    if OVN:
+    if is_ovn:
         # Its provider has no allowed_cidrs.
         return
     change(octavia.update_listener, listener, allowed_cidrs=["10.0.0.0/24"])
@@ -257,11 +256,11 @@ def main() -> None:
             check_config_drive(other)
             if ZONES:
                 check_zones(other, [one, two, stranger])
-        if OVN:
-            with ExitStack() as other_cleanup:
-                check_provider_network(Tenant("other", other_cleanup))
+        with ExitStack() as other_cleanup:
+            check_provider_network(Tenant("other", other_cleanup))
 
-        check_balancer(demo, one, two)
+        check_balancer(demo, "amphora", one, two)
+        check_balancer(demo, "ovn", one, two)
         check_volume(demo, one, two)
         demo.nova.delete_server_interface(ports[1].id, server=two)
         expect("a port leaves its server", None, lambda: shell(two, "ip link show eth0"))

@@ -470,7 +470,7 @@ def leftovers() -> None:
 def main(names: list[str]) -> None:
     names = [step for name in names for step in {"topology": TOPOLOGY, "hardware": HARDWARE}.get(name, [name])]
     if set(names) & set(TOPOLOGY) and not topology.is_available():
-        sys.exit("these steps need a test cloud with OVN and three zones")
+        sys.exit("these steps need a test cloud with three zones")
     if not all(hardware.is_available(name) for name in names if name in HARDWARE):
         sys.exit("these steps need a test cloud with TEST_CLOUD_LIBVIRT=1 for virtual machines, and TEST_CLOUD_IRONIC=1 for bare metal")
     if unknown := [name for name in names if name not in STEPS]:

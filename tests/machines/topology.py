@@ -1,4 +1,4 @@
-"""Clusters of the driver `openstack` across zones, with IPv6, and on a provider network. They need OVN and three zones."""
+"""Clusters of the driver `openstack` across zones, with IPv6, and on a provider network. They need three zones."""
 
 import base64
 import time
@@ -15,7 +15,7 @@ SECRET = "not-in-plain-text"
 
 
 def is_available() -> bool:
-    return bool(demo.api.network.find_network("provider")) and set(ZONES) <= {zone.name for zone in demo.api.compute.availability_zones()}
+    return set(ZONES) <= {zone.name for zone in demo.api.compute.availability_zones()}
 
 
 def zones(cluster: Cluster, prefix: str) -> list[str]:

@@ -1,82 +1,54 @@
-"""The test cloud's network agent: makes namespaces, links and packet filters match Neutron and Octavia. It can be restarted at any time."""
+"""Runs an HAProxy for each of Octavia's load balancers that would have an amphora. It can be restarted at any time."""
 
 import logging
-import socket
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from . import api, balancer
 from .balancer import Balancer
-from .host import NAMESPACES, remove_namespace, tap_name
-from .metadata import Proxy
-from .network import Network, namespace_of, plug
-from .router import Router
+from .host import NAMESPACES
 from .state import State, connect
 
 POLL = 0.5
-# The task runner makes this link; its other end has the cloud's outside address.
-UPLINK = "uplink"
+NEUTRON = {"service_type": "network"}
+# A real amphora answers for the VIP from a port of its own, whose security group follows the listeners. Here the VIP's port is plugged.
+PLUGGED = {"admin_state_up": True, "port_security_enabled": False, "security_groups": [], "binding:host_id": "chassis"}
 
 
 @contextmanager
-def logged(what: str) -> Iterator[None]:
+def logged(subject: str) -> Iterator[None]:
     """One failure must not hold up the rest; the next round tries again."""
     try:
         yield
     except Exception:
-        logging.exception("%s failed", what)
+        logging.exception("%s failed", subject)
 
 
 class Agent:
-    state: State
-
     def __init__(self) -> None:
-        self.applied: dict[str, Network | Router | Balancer] = {}
-        self.proxies: dict[str, Proxy] = {}
+        self.applied: dict[str, Balancer] = {}
         self.api = api.admin()
 
     def sync(self, state: State) -> None:
-        self.state = state
-        wanted = {item.namespace: item for kind in (Network, Router, Balancer) for item in kind.wanted(state)}
-        self.remove_all_but(set(wanted))
+        wanted = {item.namespace: item for item in Balancer.wanted(state)}
+        for name in {path.name for path in NAMESPACES.glob(f"{balancer.PREFIX}*")} - set(wanted):
+            with logged(f"removing {name}"):
+                self.applied.pop(name, None)
+                balancer.remove(name)
         for name, item in wanted.items():
             if self.applied.get(name) != item:
                 with logged(name):
-                    self.applied.pop(name, None)
+                    if not self.applied.pop(name, None):
+                        self.api.put(f"/v2.0/ports/{item.port['id']}", json={"port": PLUGGED}, endpoint_filter=NEUTRON)
+                        item.plug()
                     item.apply()
                     self.applied[name] = item
-        waiting = {name for _, name in socket.if_nameindex()}
-        for network in state.networks:
-            if namespace_of(network["id"]) in self.applied:
-                with logged(network["id"]):
-                    self.connect(network["id"], network["external"], waiting)
-        self.release_vip_ports()
-
-    def remove_all_but(self, wanted: set[str]) -> None:
-        for kind in ("balancer", "router", "network"):
-            for name in {path.name for path in NAMESPACES.glob(f"{kind}-*")} - wanted:
-                with logged(f"removing {name}"):
-                    self.applied.pop(name, None)
-                    if kind == "balancer":
-                        balancer.stop(name)
-                    if proxy := self.proxies.pop(name, None):
-                        proxy.close()
-                    remove_namespace(name)
-
-    def connect(self, network_id: str, external: bool, waiting: set[str]) -> None:
-        if namespace_of(network_id) not in self.proxies:
-            self.proxies[namespace_of(network_id)] = Proxy(network_id, lambda: self.state)
-        ours = {tap_name(port["id"]) for port in self.state.server_ports(network_id)} | ({UPLINK} if external else set())
-        for link in waiting & ours:
-            plug(link, network_id)
-
-    def release_vip_ports(self) -> None:
-        """Octavia's worker has a network driver that does nothing, so it leaves the port of a deleted load balancer."""
-        for row in self.state.balancers:
-            port = self.state.ports.get(row["port_id"])
+        # Octavia's worker has a network driver that does nothing, so it leaves the port of a deleted load balancer.
+        for row in state.balancers:
+            port = state.ports.get(row["port_id"])
             if row["provisioning_status"] == "DELETED" and port and port["device_id"] == f"lb-{row['id']}":
-                self.api.delete(f"/v2.0/ports/{port['id']}", endpoint_filter={"service_type": "network"})
+                self.api.delete(f"/v2.0/ports/{port['id']}", endpoint_filter=NEUTRON)
 
 
 def main() -> None:

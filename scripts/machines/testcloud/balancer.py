@@ -1,16 +1,18 @@
-"""An Octavia load balancer: HAProxy in a namespace that holds the VIP port. It balances TCP connections; UDP and SCTP are not served."""
+"""The stand-in for an amphora: HAProxy in a namespace that holds the VIP port. It serves TCP, but not UDP or SCTP."""
 
 import os
 import signal
 from contextlib import suppress
 from dataclasses import dataclass
 
-from .host import RUN, run
-from .network import Interface, set_interfaces
+from . import switch
+from .host import RUN, add_namespace, ip, links, remove_namespace, run, tap_name
 from .state import Row, State
 
 ALGORITHMS = {"ROUND_ROBIN": "roundrobin", "LEAST_CONNECTIONS": "leastconn"}
 DIRECTORY = RUN / "balancers"
+# Followed by the ID of the VIP port.
+PREFIX = "balancer-"
 
 
 def listener_section(state: State, listener: Row) -> list[str]:
@@ -46,15 +48,14 @@ def listener_section(state: State, listener: Row) -> list[str]:
 @dataclass(frozen=True)
 class Balancer:
     namespace: str
-    interface: Interface
-    gateway: str | None
+    port: Row
     config: str
     rules: str
 
     @classmethod
     def wanted(cls, state: State) -> list["Balancer"]:
         live = [row for row in state.balancers if row["enabled"] and row["provisioning_status"] != "DELETED"]
-        return [cls.of(state, row) for row in live if state.ports.get(row["port_id"], {}).get("addresses")]
+        return [cls.of(state, row) for row in live if row["port_id"] in state.ports]
 
     @classmethod
     def of(cls, state: State, balancer: Row) -> "Balancer":
@@ -67,11 +68,20 @@ class Balancer:
                 match = f"-A INPUT -p tcp --dport {listener['protocol_port']}"
                 rules += [*(f"{match} -s {entry['cidr']} -j ACCEPT" for entry in allowed), f"{match} -j DROP"]
         port = state.ports[balancer["port_id"]]
-        gateway = port["addresses"][0]["gateway_ip"]
-        return cls(f"balancer-{balancer['id']}", Interface.of(port), gateway, "\n".join(config), "\n".join([*rules, "COMMIT\n"]))
+        return cls(PREFIX + port["id"], port, "\n".join(config), "\n".join([*rules, "COMMIT\n"]))
+
+    def plug(self) -> None:
+        port, namespace = self.port, self.namespace
+        add_namespace(namespace)
+        if "eth0" not in links(namespace):
+            peer = f"name eth0 address {port['mac_address']} mtu {port['mtu']} netns {namespace}"
+            ip(None, f"link add {tap_name(port['id'])} type veth peer {peer}")
+        switch.plug(port["id"], namespace, "eth0")
+        ip(namespace, f"address replace {port['ip_address']}/{port['cidr'].partition('/')[2]} dev eth0", "link set eth0 up")
+        if port["gateway_ip"]:
+            ip(namespace, f"route replace default via {port['gateway_ip']}")
 
     def apply(self) -> None:
-        set_interfaces(self.namespace, (self.interface,), self.gateway)
         run("iptables-restore", namespace=self.namespace, text=self.rules)
         if not self.config:
             stop(self.namespace)
@@ -92,3 +102,9 @@ def stop(namespace: str) -> None:
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
     (DIRECTORY / f"{namespace}.cfg").unlink(missing_ok=True)
+
+
+def remove(namespace: str) -> None:
+    stop(namespace)
+    switch.unplug(namespace.removeprefix(PREFIX))
+    remove_namespace(namespace)

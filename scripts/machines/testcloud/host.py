@@ -13,7 +13,6 @@ VOLUMES = RUN / "volumes"
 NAMESPACES = Path("/run/netns")
 METADATA_ADDRESS = "169.254.169.254"
 OUTSIDE = os.environ["JEROBOAM_OPENSTACK_CATALOG_HOST"]
-OVN = os.environ.get("TEST_CLOUD_NETWORK") == "ovn"
 
 
 class CommandError(Exception):
@@ -64,5 +63,5 @@ def remove_namespace(name: str) -> None:
 
 
 def tap_name(port_id: str) -> str:
-    """The end of a server's link that is plugged into the network's bridge."""
+    """The end of a server's link that is plugged into OVN's bridge."""
     return f"tap{port_id[:11]}"

@@ -14,13 +14,11 @@ from . import config_drive, disk, switch
 from .host import (
     METADATA_ADDRESS,
     NAMESPACES,
-    OVN,
     RUN,
     VOLUMES,
     CommandError,
     add_namespace,
     ip,
-    links,
     remove_namespace,
     run,
     tap_name,
@@ -131,7 +129,7 @@ class Machine:
         for volume_id in self.state.get("volumes", ()):
             release_loop_devices(volume_id)
         # The ports of a server that was already off may be another's by now.
-        if OVN and (NAMESPACES / self.namespace).exists():
+        if (NAMESPACES / self.namespace).exists():
             for port_id in self.state.get("ports", ()):
                 switch.unplug(port_id)
         remove_namespace(self.namespace)
@@ -155,8 +153,7 @@ class Machine:
         if port:
             self.save()
             if self.pid():
-                if OVN:
-                    switch.unplug(port_id)
+                switch.unplug(port_id)
                 ip(self.namespace, f"link delete {port['device']}")
 
     def plug(self, port_id: str) -> None:
@@ -164,11 +161,7 @@ class Machine:
         port, tap = self.state["ports"][port_id], tap_name(port_id)
         device = port["device"]
         ip(None, f"link add {tap} type veth peer name {device} address {port['mac']} mtu {port['mtu']} netns {self.namespace}")
-        if OVN:
-            switch.plug(port_id, self.namespace, device)
-        # The agent takes the link once the port's security groups are in force.
-        elif not wait(120, lambda: tap not in links(None)):
-            raise CommandError(f"the network agent did not plug port {port_id}")
+        switch.plug(port_id, self.namespace, device)
         # An address may have been another server's a moment ago.
         run("sysctl", "-q", f"net.ipv4.conf.{device}.arp_notify=1", namespace=self.namespace)
         ip(self.namespace, *(f"address add {address} dev {device}" for address in port["addresses"]), f"link set {device} up")

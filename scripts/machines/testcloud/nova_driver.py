@@ -7,7 +7,7 @@ from nova.api.metadata.base import InstanceMetadata
 from nova.compute import power_state
 from nova.virt import configdrive, driver, fake, hardware
 
-from .host import OUTSIDE, OVN
+from .host import OUTSIDE
 from .machine import Machine
 
 # The longest wait for a server to shut down cleanly, in seconds.
@@ -23,20 +23,19 @@ def addressing(subnets: list[Any]) -> dict[str, Any]:
 
 def port_settings(vif: Any, on_drive: bool = False) -> dict[str, Any]:
     subnets = [subnet for subnet in vif["network"]["subnets"] if subnet["version"] == 4]
-    ipv6 = [subnet for subnet in vif["network"]["subnets"] if OVN and subnet["version"] == 6]
-    dhcp = not OVN or any(subnet.get_meta("enable_dhcp") for subnet in subnets)
+    ipv6 = [subnet for subnet in vif["network"]["subnets"] if subnet["version"] == 6]
+    dhcp = any(subnet.get_meta("enable_dhcp") for subnet in subnets)
     if not dhcp and not on_drive:
         # Nothing would tell a real server its address.
         subnets = []
-    # The outside address refuses queries at once, which spares servers the timeouts.
-    default_dns = [OUTSIDE] if OVN else []
     return {
         "dhcp": dhcp,
         "mac": vif["address"],
         "mtu": vif["network"].get_meta("mtu") or 1500,
         **addressing(subnets),
         "ipv6": addressing([subnet for subnet in ipv6 if on_drive or subnet.get_meta("enable_dhcp")]),
-        "dns": [server["address"] for subnet in subnets for server in subnet["dns"]] or default_dns,
+        # The outside address refuses queries at once, which spares servers the timeouts.
+        "dns": [server["address"] for subnet in subnets for server in subnet["dns"]] or [OUTSIDE],
     }
 
 

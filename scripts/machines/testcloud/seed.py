@@ -4,7 +4,7 @@ import os
 from typing import Any
 
 from . import api, bare_metal
-from .host import HOME, OUTSIDE, OVN, wait
+from .host import HOME, OUTSIDE, wait
 
 # The images, with their Glance property kube_version.
 IMAGES = {
@@ -122,11 +122,10 @@ set_endpoint("container-infra", "magnum", f"http://{OUTSIDE}:9511/v1")
 add_images()
 add_flavors()
 let_members_into_tenants()
-if OVN:
-    # Octavia starts even if it cannot load the provider.
-    if not call("GET", "load-balancer", "/v2/lbaas/providers")["providers"]:
-        raise RuntimeError("Octavia has no provider; see octavia.log")
-    add_provider_network()
+# Octavia starts even if it cannot load the provider.
+if "ovn" not in [provider["name"] for provider in call("GET", "load-balancer", "/v2/lbaas/providers")["providers"]]:
+    raise RuntimeError("Octavia lacks the OVN provider; see octavia.log")
+add_provider_network()
 if LIBVIRT:
     add_disk_image()
 if len(ZONES) > 1:

@@ -40,13 +40,9 @@ const PROCESSES: &[Process] = &[
         "${bin}/python -m testcloud.nova_compute --config-file ${etc}/nova/nova.conf --config-file ${etc}/nova/second.conf"),
     ("nova", "nova-metadata", "OS_NOVA_CONFIG_DIR=${etc}/nova OS_NOVA_CONFIG_FILES=api-paste.ini;nova.conf
         ${bin}/python ${helpers}/wsgi.py nova.wsgi.metadata:application 15530"),
-    // The network backend removes the ports of deleted load balancers, without polling.
+    ("octavia", "amphorae", "TEST_CLOUD_DATABASE_PORT=${port:maria} ${bin}/python -m testcloud.agent"),
+    // That agent removes the ports of deleted load balancers too.
     ("octavia", "octavia-ports", ""),
-];
-
-#[rustfmt::skip]
-const BRIDGE_PROCESSES: &[Process] = &[
-    ("neutron", "agent", "TEST_CLOUD_DATABASE_PORT=${port:maria} TEST_CLOUD_METADATA_PORT=15530 ${bin}/python -m testcloud.agent"),
 ];
 
 #[rustfmt::skip]
@@ -78,15 +74,9 @@ fn variables() -> Variables {
 }
 
 fn profile() -> Profile {
-    let mut profile = Profile { templates: vec!["test-cloud"], processes: PROCESSES.to_vec(), variables: ovn::variables() };
-    let mut python_path = vec![checkout("scripts/machines")];
-    if options::OVN.is_on() {
-        profile.templates.push("test-cloud-ovn");
-        profile.processes.extend(ovn::PROCESSES);
-        python_path.push(ovn::programs::python_packages());
-    } else {
-        profile.processes.extend(BRIDGE_PROCESSES);
-    }
+    let mut profile =
+        Profile { templates: vec!["test-cloud"], processes: [PROCESSES, ovn::PROCESSES].concat(), variables: ovn::variables() };
+    let mut python_path = vec![checkout("scripts/machines"), ovn::programs::python_packages()];
     if options::ZONES.is_on() {
         profile.templates.push("test-cloud-zones");
         profile.processes.extend(ZONE_PROCESSES);
@@ -169,9 +159,7 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
 fn install() -> Result<()> {
     install::debian(&["mmdebstrap", "runc", "iproute2", "iptables", "haproxy", "openssl", "procps", "systemd", "faketime"])?;
     let venv = openstack::install()?;
-    if options::OVN.is_on() {
-        ovn::programs::install(&venv)?;
-    }
+    ovn::programs::install(&venv)?;
     if options::LIBVIRT.is_on() {
         libvirt::install(&venv)?;
     }
@@ -207,9 +195,7 @@ fn start() -> Result<()> {
     };
     files::write(&format!("{run}/clouds.yaml"), json!({"clouds": Value::from_iter(["demo", "other", "admin"].map(login))}).to_string())?;
     Daemon::new(&run, "files").start(cmd!("python3 -m http.server --bind {OUTSIDE} --directory {run}/files 8080"))?;
-    if options::OVN.is_on() {
-        ovn::start()?;
-    }
+    ovn::start()?;
     if options::LIBVIRT.is_on() {
         libvirt::start()?;
     }

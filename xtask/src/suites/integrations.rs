@@ -95,7 +95,7 @@ pub(crate) fn tests_on_openstack(variables: &[(&str, String)]) -> Result<()> {
     tests.envs(&OpenStack::shared()?.variables()).envs(variables).run()
 }
 
-/// The drivers' tests and `chaos cloud` with these arguments; then the test cloud's campaigns: both drivers, OVN, libvirt and Ironic.
+/// The drivers' tests and `chaos cloud` with these arguments; then the test cloud's campaigns: both drivers, zones, libvirt and Ironic.
 pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     let (steps, chaos, member) = (Steps::new(crate::skips::OPENSTACK), program("chaos"), program("jeroboam"));
     cargo::build(&[])?;
@@ -120,10 +120,10 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", &released, "python", "tests/machines/run.py"])?;
     on_test_cloud(&["in", "python", "tests/machines/e2e.py"])?;
     drop(cloud);
-    let cloud = test_cloud_up(&[("TEST_CLOUD_NETWORK", "ovn".to_owned()), ("TEST_CLOUD_ZONES", "1".to_owned())])?;
+    let cloud = test_cloud_up(&[("TEST_CLOUD_ZONES", "1".to_owned())])?;
     on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/run.py", "prepare", "topology", "leftovers"])?;
     drop(cloud);
-    let hardware = [("TEST_CLOUD_NETWORK", "ovn"), ("TEST_CLOUD_LIBVIRT", "1"), ("TEST_CLOUD_IRONIC", "1")];
+    let hardware = [("TEST_CLOUD_LIBVIRT", "1"), ("TEST_CLOUD_IRONIC", "1")];
     let _cloud = test_cloud_up(&hardware.map(|(name, value)| (name, value.to_owned())))?;
     on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/run.py", "prepare", "hardware", "leftovers"])?;
     steps.summarize("openstack")

@@ -1,4 +1,4 @@
-//! The real network backend: OVN with one chassis, on the userspace datapath of Open vSwitch, which needs no kernel module.
+//! The network backend: OVN with one chassis, on the userspace datapath of Open vSwitch, which needs no kernel module.
 
 mod gateway;
 pub(super) mod programs;
@@ -23,8 +23,6 @@ pub(super) const PROCESSES: &[Process] = &[
     ("neutron", "neutron-maintenance", "TMPDIR=${run}/state/neutron
         ${bin}/neutron-ovn-maintenance-worker --config-file ${etc}/neutron/neutron.conf"),
     ("octavia", "octavia-driver-agent", "${bin}/octavia-driver-agent --config-file ${etc}/octavia/octavia.conf"),
-    // Only amphorae need it.
-    ("octavia", "octavia-worker", ""),
 ];
 
 fn directory() -> String {
@@ -41,7 +39,7 @@ pub(super) fn start() -> Result<()> {
     let (directory, root) = (directory(), programs::root());
     if !files::exists(&directory) {
         gateway::create()?;
-        // For the sockets in `templates/test-cloud-ovn/octavia`, which must stay in these namespaces.
+        // For the sockets in `templates/test-cloud/octavia`, which must stay in these namespaces.
         cmd!("mount --mkdir -t tmpfs tmpfs /run/octavia").quietly()?;
         files::create_directory(&directory)?;
     }

@@ -1,4 +1,4 @@
-//! Installs OVN, Open vSwitch and the Python packages that only this backend needs.
+//! Installs OVN, Open vSwitch and the Python packages that only the test cloud needs.
 
 use anyhow::{Context, Result};
 
