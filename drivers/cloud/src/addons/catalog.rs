@@ -133,7 +133,7 @@ impl File {
     fn parse(text: &str) -> Result<Self, String> {
         let document = input::yaml::document(text).map_err(|error| error.to_string())?.ok_or("the file is empty")?;
         match document.to_json().map_err(|error| error.to_string())? {
-            mapping @ Value::Object(_) => serde_json::from_value(mapping).map_err(|error| error.to_string()),
+            mapping @ Value::Object(_) => decode(mapping),
             _ => Err("the file must be a mapping with keys such as mirror, helm and addons".to_owned()),
         }
     }
@@ -144,18 +144,23 @@ impl File {
     }
 }
 
+/// An error names the key at fault.
+fn decode<T: DeserializeOwned>(value: Value) -> Result<T, String> {
+    serde_path_to_error::deserialize(value).map_err(|error| match error.path().iter().next() {
+        Some(_) => format!("{} (at {})", error.inner(), error.path()),
+        None => error.inner().to_string(),
+    })
+}
+
 /// Decodes and validates each entry of a section.
 fn entries<T: DeserializeOwned>(
     section: &str,
     entries: Map<String, Value>,
     validate: fn(&T, &str) -> Result<(), String>,
 ) -> Result<BTreeMap<String, T>, String> {
-    let read = |(name, entry): (String, Value)| {
-        let entry = serde_json::from_value(entry).map_err(|error| error.to_string());
-        match entry.and_then(|entry| validate(&entry, &name).map(|()| entry)) {
-            Ok(entry) => Ok((name, entry)),
-            Err(reason) => Err(format!("{section}.{name}: {reason}")),
-        }
+    let read = |(name, entry): (String, Value)| match decode(entry).and_then(|entry| validate(&entry, &name).map(|()| entry)) {
+        Ok(entry) => Ok((name, entry)),
+        Err(reason) => Err(format!("{section}.{name}: {reason}")),
     };
     entries.into_iter().map(read).collect()
 }
