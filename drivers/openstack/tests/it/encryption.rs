@@ -27,6 +27,9 @@ async fn a_new_cluster_encrypts_has_no_profiling_and_keeps_its_key_when_told_to_
     assert!(first[0]["secretbox"].is_object() && script.contains(r#""api.shop.test"]"#));
     assert_eq!(script.matches(r#"{"name":"profiling","value":"false"}"#).count(), 2 * 3);
     assert!(world.affected(|after| label(after, "kubeapi_options", "--encryption-provider-config=/own")).contains("unreadable"));
+    for (name, default) in [("secrets_encryption", "True"), ("control_plane_profiling", "false"), ("kubelet_certificates", "verified")] {
+        assert_eq!(world.affected(|after| label(after, name, default)), "", "{name}");
+    }
     world.change(set("false")).await.unwrap();
     assert_eq!([&providers(&world)[1], &providers(&world)[0]], [&first[0], &first[1]]);
 }
