@@ -15,6 +15,8 @@ use super::{
 
 /// While only boots are awaited, the cloud is read this often.
 const RECHECK_MS: u64 = 30_000;
+/// And this often while the API is unreachable.
+const REPAIR_MS: u64 = 10_000;
 /// The pause after a pass that the next one can build on at once.
 const SOON: Duration = Duration::from_millis(50);
 /// The pause while only boots are awaited. Such a call reads the ledger and not the cloud, which is cheap for a small cluster.
@@ -116,8 +118,23 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
+    /// Makes a pass as upkeep does, for an operation that waits for the API. That operation neither begins nor stores its settings.
+    async fn repair_drift(&mut self) -> Result<(), Error> {
+        self.audit(false).await?;
+        self.refuse_if_held()?;
+        // Without a configuration, a pass deletes everything.
+        self.state.require_config()?;
+        if self.state.head.settled_ms.is_none_or(|settled_ms| self.now_ms.saturating_sub(settled_ms) >= REPAIR_MS) {
+            self.pass(Purpose::Upkeep).await?;
+        }
+        Ok(())
+    }
+
     /// Returns the cluster's records once the change is complete.
     pub(super) async fn run(mut self, mark: &Mark, edit: Edit<'_>) -> Result<Progress<State>, Error> {
+        if matches!(edit, Edit::Nodes(NodeEdit::AddSuccessors([]))) {
+            return Box::pin(self.repair_drift()).await.map(|()| Progress::Done(self.state));
+        }
         let (operation, purpose) =
             (mark.operation.to_string(), if matches!(edit, Edit::Create) { Purpose::Whole } else { Purpose::Change });
         self.take_over(&operation).await?;

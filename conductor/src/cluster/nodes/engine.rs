@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use drivers_core::{
-    DesiredCluster, Engine, Error, Mark, ObservedNode,
+    DesiredCluster, Engine, Error, Mark, NodeEdit, ObservedNode,
     engine::{Drain, NodeDrain, NodeReport},
 };
 use model::operation::Machine;
@@ -78,6 +78,15 @@ impl NodeChange<'_> {
         self.await_no("the cluster's API to respond".to_owned(), |_| None).await
     }
 
+    /// Drift, such as a deleted rule, may hide the API, and upkeep rests during an operation. An empty edit repairs it too.
+    async fn repair_access(&self) {
+        if self.provisioner.upkeep().is_some()
+            && let Err(error) = self.provisioner.edit_nodes(self.mark, self.desired, NodeEdit::AddSuccessors(&[])).await
+        {
+            tracing::debug!(cluster = %self.desired.id, %error, "failed to check the cloud for drift");
+        }
+    }
+
     /// Waits until the API and all masters outside the batch are ready.
     pub(super) async fn await_masters(&mut self, listed: &[ObservedNode], batch: &[Machine]) -> Result<(), Error> {
         let outside = |node: &&ObservedNode| node.master && !batch.iter().any(|machine| machine.name == node.name);
@@ -86,8 +95,17 @@ impl NodeChange<'_> {
             [] => "a healthy control plane".to_owned(),
             _ => format!("a healthy control plane before changing {}", survey::named(batch.iter().map(|machine| &machine.name))),
         };
-        self.await_no(goal, |report| survey::api_problem(report).or_else(|| survey::not_up(listed, &masters, report, true))).await?;
-        Ok(())
+        let wait = Wait::for_readiness(self.desired, goal);
+        loop {
+            let report = self.report().await?;
+            if report.is_err() {
+                self.pacer.renew().await?;
+                self.repair_access().await;
+            }
+            let problem = |report| survey::api_problem(&report).or_else(|| survey::not_up(listed, &masters, &report, true));
+            let Some(reason) = report.map_or_else(Some, problem) else { return Ok(()) };
+            self.wait(&wait, &reason).await?;
+        }
     }
 
     /// Waits until these nodes are ready.
