@@ -3,7 +3,6 @@
 use drivers_cloud as cloud;
 use drivers_cloud::{addons, kubeadm};
 use drivers_core::{DesiredCluster, Error};
-use infrastructure::Kind;
 use labels::{Change, Label, Labels};
 use model::{
     nodegroup::{DEFAULT_MASTER, NodeGroup},
@@ -90,16 +89,26 @@ fn check_images(after: &DesiredCluster, state: &State) -> Result<(), Error> {
     }
 }
 
+/// Whether only lists of zones change. Masters that an upgrade has given other settings would lose those.
+fn only_moves_nodes(before: &DesiredCluster, after: &DesiredCluster, state: &State) -> bool {
+    let groups = || before.groups.iter().zip(&after.groups);
+    let of_groups = groups().flat_map(|(old, new)| changed(&old.labels, &new.labels));
+    let labels = Vec::from_iter(changed(&before.spec.labels, &after.spec.labels).chain(of_groups));
+    let rest = |desired, group| (of(desired, group), slots::size(group), resolve::image_of(desired, group).to_owned());
+    !labels.is_empty()
+        && labels.iter().all(|label| label.change == Change::Zones)
+        && groups().all(|(old, new)| rest(before, old) == rest(after, new))
+        && check_masters(after, state).is_ok()
+}
+
 fn has_other_image(desired: &DesiredCluster, group: &NodeGroup, slot: &Slot) -> bool {
     slot.machine.group == group.name && slot.machine.image != resolve::image_of(desired, group)
 }
 
 /// Names the first group whose nodes do not match the settings that users see.
 pub(super) fn divergence(desired: &DesiredCluster, state: &State) -> Option<String> {
-    let mut servers = state.ledger.entries().filter(|entry| entry.is_leaving() && entry.id.is_some() && entry.role.kind() == Kind::Server);
-    let removed = servers.find_map(|entry| entry.role.node().filter(|node| !state.slots.contains_key(node)));
     let kubelets = kubelet_tls::level(desired).unwrap_or(Level::Any);
-    let differing = desired.groups.iter().find_map(|group| {
+    desired.groups.iter().find_map(|group| {
         let (nodes, wanted) =
             (|| state.slots.values().map(Slot::serving).filter(|slot| slot.machine.group == group.name), of(desired, group));
         let count = nodes().filter(|slot| slot.is_master() || !slot.has_failed()).count();
@@ -119,8 +128,7 @@ pub(super) fn divergence(desired: &DesiredCluster, state: &State) -> Option<Stri
             (count != slots::size(group)).then(|| format!("{count} nodes instead of {}; resize it", slots::size(group)))?
         };
         Some(format!("{} has {difference}", group.name))
-    });
-    differing.or_else(|| Some(format!("the server of the removed node {} is still being deleted", removed?.name())))
+    })
 }
 
 /// Fails if a master lacks the settings of `desired`.
@@ -145,10 +153,11 @@ pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &
     state.check_kubelet_change(before, after)?;
     let kubelets = kubelet_tls::level(after)?;
     let is_same = |(old, new)| of(before, old) == of(after, new);
+    let only_moves = only_moves_nodes(before, after, state);
     let replaces_workers = match check_images(after, state) {
         Ok(()) => true,
-        // The refusal asks for an upgrade. Two masters cannot be upgraded, so their number must be able to change first.
-        Err(_) if state.masters().count() == 2 && before.groups.iter().zip(&after.groups).all(is_same) => false,
+        // The refusal asks for an upgrade. That fails with two masters or in a dead zone, so those must be able to change first.
+        Err(_) if only_moves || (state.masters().count() == 2 && before.groups.iter().zip(&after.groups).all(is_same)) => false,
         Err(refusal) => return Err(refusal),
     };
     let (old_labels, new_labels) = (&before.spec.labels, &after.spec.labels);
@@ -176,7 +185,7 @@ pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &
         };
         if new.name == DEFAULT_MASTER {
             nodes.splice(0..0, masters(own.collect(), slots::size(new), &zones, is_outdated)?);
-        } else if replaces_workers {
+        } else if replaces_workers || (only_moves && !new.is_default) {
             // Every operation gives up the workers that have failed to boot.
             nodes.extend(own.filter(|slot| !slot.has_failed() && (is_outdated(slot) || has_other_image(after, new, slot))));
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use certificates::CertificateAuthority;
 use drivers_core::{DesiredCluster, Error, provision::Condition};
 use futures::future::join_all;
-use infrastructure::{Inspection, Role, spec::NodeId};
+use infrastructure::{Inspection, Kind, Role, spec::NodeId};
 use openstack_client::Collection;
 use serde_json::Value;
 
@@ -57,6 +57,14 @@ impl State {
         };
     }
 
+    /// Describes a server that has outlasted its node. Kubernetes no longer reports on it, and cannot move its pods' volumes.
+    fn lingering_server(&self) -> Option<String> {
+        let servers = self.ledger.entries().filter(|entry| entry.is_leaving() && entry.role.kind() == Kind::Server);
+        let mut removed = servers.filter(|entry| entry.role.node().is_some_and(|node| !self.slots.contains_key(node)));
+        let id = removed.find_map(|entry| entry.id.as_ref())?;
+        Some(format!("the server {id} of a removed node is still being deleted, and may hold its pods' volumes"))
+    }
+
     /// Returns the addresses of the etcd members that a master must remove before it joins. Neutron may have given one to another master.
     pub(super) fn stale_members(&self, slot: &Slot) -> BTreeSet<String> {
         let is_free = |address: &&String| self.masters().all(|master| master.serving().addresses.fixed.as_ref() != Some(address));
@@ -89,6 +97,7 @@ impl Step<'_> {
         let crowded = summary(inspection.on_one_host.iter().map(NodeId::name), ", ");
         self.state.note("warning.placement", (!crowded.is_empty()).then(|| format!("{crowded} run on one host; replace all but one")));
         self.state.note(model::cluster::change::DIVERGENCE, change::divergence(self.desired, &self.state));
+        self.state.note("servers", self.state.lingering_server());
         let updated = updated.and(self.check_network_policies(api).await);
         let is_booting = self.state.masters().any(|slot| slot.boot == Boot::Waiting);
         let failure = match api {
