@@ -12,6 +12,7 @@ from keystoneauth1.exceptions import BadRequest, Conflict, Forbidden
 import drawn
 import lived_in
 import members
+import topology
 from cloud import MEMBERS, OUTSIDE, WORK, Cluster, PrivateCluster, Tenant, etcd_members, eventually, machines, run
 from maintenance import nodes, restore_from, take_snapshot
 
@@ -115,6 +116,20 @@ def new_api_certificate() -> None:
     single.change("ca", "rotate", "single")
     single.configure()
     assert nodes(single) == before and on_master(single, "cat /etc/jeroboam/cloud.crt") == (MEMBERS / "api.crt").read_text().strip()
+    lived_in.assert_works(single)
+
+
+def adopt_safe_defaults() -> None:
+    """The manual's two changes give a released cluster encrypted Secrets and verified kubelets."""
+    single.kubectl("create", "secret", "generic", "earlier", "--from-literal=value=plain")
+    first = ["labels/secrets_encryption=true", "labels/control_plane_profiling=false", "labels/kubelet_certificates=signed"]
+    single.change("cluster", "update", "single", "add", *first)
+    single.change("cluster", "update", "single", "replace", "labels/kubelet_certificates=verified")
+    single.kubectl("create", "secret", "generic", "proof", f"--from-literal=value={topology.SECRET}")
+    topology.assert_encrypted(single)
+    manifest = on_master(single, "cat /etc/kubernetes/manifests/kube-apiserver.yaml")
+    assert "--kubelet-certificate-authority" in manifest and "--profiling=false" in manifest, manifest
+    assert single.get("secret", "earlier")["data"] == {"value": "cGxhaW4="} and topology.kubelets_respond(single)
     lived_in.assert_works(single)
 
 
@@ -338,6 +353,7 @@ STEPS = [
     credential_through_balancer,
     large_objects,
     drawn_single,
+    adopt_safe_defaults,
     delete_single,
     new_api_cidr,
     expired_ca,
