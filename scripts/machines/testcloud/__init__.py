@@ -1,1 +1,1 @@
-"""The hypervisor, volume backend and network agent of the test cloud (cargo xtask machines)."""
+"""The hypervisor, volume backend and amphorae of the test cloud (cargo xtask machines)."""
