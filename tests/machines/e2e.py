@@ -27,7 +27,10 @@ PROCESSES = int(os.environ.get("TEST_CLOUD_E2E_PROCESSES", "8"))
 FOCUS = os.environ.get("TEST_CLOUD_E2E_FOCUS", "")
 IMAGE = "kubernetes-e2e"
 # The tests that cannot pass on the test cloud, by a part of their name. They run once, and must fail with this text.
-CANNOT_PASS: dict[str, str] = {}
+CANNOT_PASS: dict[str, str] = {
+    # The write is refused, but the test expects BusyBox's words for that. Four others need Bash as that image's shell.
+    "read only busybox container should not write to root filesystem": "/bin/sh: line 1: /file: Read-only file system",
+}
 
 demo, admin = Tenant("demo"), Tenant("admin")
 cluster = Cluster(demo, "e2e")
