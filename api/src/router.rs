@@ -72,7 +72,7 @@ const NONE: &[&str] = &[];
 /// Parameters of classic lists. `<resource>_uuid` is accepted and ignored, as in Magnum.
 const BAYMODELS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "baymodel_uuid"];
 const BAYS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "bay_uuid"];
-const CONTAINERS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "container_uuid", "bay_ident"];
+const CONTAINERS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "container_uuid", "bay_ident", "problem"];
 const KEY_PAIRS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "x509keypair_uuid"];
 const PODS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "pod_uuid", "bay_ident"];
 const SERVICES: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "service_uuid", "bay_ident"];
@@ -168,7 +168,7 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Put "/v1/containers/{container}/reboot", NONE, Json, container::classic::reboot),
     line!(Put "/v1/containers/{container}/pause", NONE, Json, container::classic::pause),
     line!(Put "/v1/containers/{container}/unpause", NONE, Json, container::classic::unpause),
-    line!(Get "/v1/containers/{container}/logs", &["after", "follow", "replica", "tail"], JsonOrEvents, container::logs::show),
+    line!(Get "/v1/containers/{container}/logs", &["after", "follow", "replica", "since", "tail", "timestamps"], JsonOrEvents, container::logs::show),
     line!(Post "/v1/containers/{container}/sessions", NONE, AnyType, container::session::open),
     line!(Post "/v1/containers/{container}/sessions/{session}", NONE, Json, container::session::input),
     line!(Put "/v1/containers/{container}/execute", &["command"], Mixed, container::classic::execute),

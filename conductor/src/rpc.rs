@@ -176,20 +176,29 @@ impl PeerService {
         if current == Some(worker.epoch) && may_act { Ok(worker) } else { Err(not_the_owner()) }
     }
 
-    /// Returns a container's engine, record and worker.
-    async fn engine_of(&self, id: ContainerId) -> Result<(Arc<dyn Engine>, container::Container, Arc<WorkerHandle>), Refused> {
+    /// Returns a container's cluster, record and worker.
+    async fn cluster_of(&self, id: ContainerId) -> Result<(ClusterView, container::Container, Arc<WorkerHandle>), Refused> {
         let view = self.view().await?;
         let container = container::query::by_id(&*view, id).map_err(|fault| Refused::new(fault.to_string()))?;
         let container = container.ok_or_else(|| Refused::transient(format!("container {id} not found on this member")))?;
         let worker = self.owned(&view, container.cluster)?;
-        let engine = poll::engine(&self.shared, &self.cluster_view(&view, container.cluster)?).await.map_err(|error| to_refusal(&error))?;
+        Ok((self.cluster_view(&view, container.cluster)?, container, worker))
+    }
+
+    /// Returns a container's engine, record and worker.
+    async fn engine_of(&self, id: ContainerId) -> Result<(Arc<dyn Engine>, container::Container, Arc<WorkerHandle>), Refused> {
+        let (cluster_view, container, worker) = self.cluster_of(id).await?;
+        let engine = poll::engine(&self.shared, &cluster_view).await.map_err(|error| to_refusal(&error))?;
         Ok((engine, container, worker))
     }
 
     async fn container_status(&self, id: ContainerId) -> Result<ObserveContainerResponse, Refused> {
-        let (engine, record, worker) = self.engine_of(id).await?;
+        let (cluster_view, record, worker) = self.cluster_of(id).await?;
+        // After a retryable refusal, the caller would show the last status as the current one.
+        let failed = |error: drivers_core::Error| Refused::new(error.to_string());
+        let engine = poll::engine(&self.shared, &cluster_view).await.map_err(failed)?;
         let call = self.shared.caller(record.cluster, worker.epoch, "show").makes(engine.container(id));
-        let seen = timeout(self.shared.settings.live_read, call).await.map_err(|_| timed_out())?.map_err(|error| to_refusal(&error))?;
+        let seen = timeout(self.shared.settings.live_read, call).await.map_err(|_| timed_out())?.map_err(failed)?;
         let status = seen.as_ref().map_or_else(ObserveContainerResponse::default, |seen| ObserveContainerResponse {
             exists: true,
             status: seen.status.into(),

@@ -116,7 +116,7 @@ fn query(name: &str) -> Value {
     match name {
         "limit" => json!({ "type": "integer", "minimum": 1 }),
         "sort_dir" => json!({ "enum": ["asc", "desc"] }),
-        "force" | "rollback" | "all_tenants" | "stuck" | "follow" => json!({ "type": "boolean" }),
+        "force" | "rollback" | "all_tenants" | "stuck" | "follow" | "problem" | "timestamps" => json!({ "type": "boolean" }),
         "since" | "until" => json!({ "type": "string", "format": "date-time" }),
         "without" | "drain" | "replica" => json!({ "type": "integer", "minimum": 1 }),
         "member" | "tail" => json!({ "type": "integer", "minimum": 0 }),

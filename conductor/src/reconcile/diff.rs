@@ -1,6 +1,6 @@
 //! Compares a poll with the cluster's records.
 
-use drivers_core::{ObservedContainer, ObservedNode, ObservedWorkload};
+use drivers_core::{Error, ObservedContainer, ObservedNode, ObservedWorkload};
 use model::{
     Page,
     cluster::{self, Cluster, Health, brake},
@@ -32,11 +32,15 @@ pub(crate) fn between(
     let open = operation::query::open(&**view, cluster.id)?;
     let acted: Vec<_> = open.iter().map(operation::Operation::subject).collect();
     let idle = |subject| !busy(subject) && !acted.contains(&subject);
-    if let Some(containers) = &seen.containers {
+    let failure = seen.engine.as_ref().err();
+    if seen.containers.is_some() || failure.is_some() {
         let has_details = Gate::ContainerDetails.is_open(model::meta::cluster_version(&**view)?);
         for record in container::query::of_cluster(&**view, cluster.id, &Page::ALL)? {
             if record.revision <= seen.before.index && idle(Subject::Container(record.id)) {
-                observation.containers.extend(container_diff(&record, containers, has_details));
+                observation.containers.extend(match &seen.containers {
+                    Some(containers) => container_diff(&record, containers, has_details),
+                    None => failure.and_then(|error| container_unknown(&record, error)),
+                });
             }
         }
     }
@@ -71,6 +75,16 @@ pub(crate) fn between(
     let still = observation.containers.is_empty() && observation.workloads.is_empty();
     let nothing = observation.observed.is_none() && still && !observation.nodes_seen;
     Ok((!nothing).then_some(observation))
+}
+
+/// A container is not known to run while its engine does not respond.
+fn container_unknown(record: &Container, error: &Error) -> Option<ContainerObservation> {
+    (record.status() == ContainerStatus::Running).then(|| ContainerObservation {
+        id: record.id,
+        status: ContainerStatus::Unknown.into(),
+        reason: Some(error.to_string()),
+        ..ContainerObservation::default()
+    })
 }
 
 /// `has_details` tells whether apply stores exit codes and the state of serving. If not, they would differ at every poll.

@@ -10,7 +10,14 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::{collected::Executed, operations, outcome::Ended, serving, volume};
+use super::{
+    collected::Executed,
+    operations,
+    outcome::Ended,
+    serving,
+    state::{Problem, State},
+    volume,
+};
 use crate::{
     error::Error,
     rest::{
@@ -50,6 +57,10 @@ pub(crate) struct ContainerRow<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     status_reason: Option<&'a str>,
+    state: State,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Problem<'a>")]
+    problem: Option<Problem<'a>>,
     memory: Option<&'a str>,
     environment: Option<&'a BTreeMap<String, String>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -70,6 +81,8 @@ impl<'a> ContainerRow<'a> {
             command: spec.command.as_deref(),
             status: container.status().word(),
             status_reason: container.status_reason.as_deref(),
+            state: State::of(container),
+            problem: Problem::of(container),
             memory: spec.memory.as_deref(),
             environment: (!spec.environment.is_empty()).then_some(&spec.environment),
             volumes: spec.volumes.iter().map(volume::VolumeResponse::from).collect(),
@@ -162,7 +175,7 @@ fn bytes_of(memory: &str) -> Option<u64> {
 /// Reads the cluster and the spec of a new container.
 fn read_new(fields: &mut Fields) -> (String, ContainerSpec) {
     fields.read_only(&["links", "created_at", "updated_at", "project_id", "user_id"]);
-    fields.ignore(&["uuid", "status", "status_reason", "exit_code"]);
+    fields.ignore(&["uuid", "status", "status_reason", "state", "problem", "exit_code"]);
     let cluster = if fields.has("cluster_uuid") && !fields.has("bay_uuid") { "cluster_uuid" } else { "bay_uuid" };
     let spec = ContainerSpec { volumes: volume::read(fields), ..ContainerSpec::default() };
     let (cluster, spec) = (fields.required(cluster), read(fields, spec));

@@ -61,21 +61,29 @@ impl Lines {
     }
 }
 
-/// `GET /v1/containers/{container}/logs?tail=&follow=&replica=&after=`
+/// Returns Unix seconds, within the range that engines take.
+fn parse_since(text: &str) -> Result<u32, Error> {
+    let seconds = text.parse::<i64>().ok().or_else(|| Some(text.parse::<jiff::Timestamp>().ok()?.as_second()));
+    let seconds = seconds.and_then(|seconds| i32::try_from(seconds.max(0)).ok()).map(i32::unsigned_abs);
+    seconds.ok_or_else(|| Error::invalid("since must be a time before 2038, in Unix seconds or as in 2027-01-31T12:00:00Z"))
+}
+
+/// `GET /v1/containers/{container}/logs?tail=&follow=&replica=&after=&since=&timestamps=`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<Raw<EventStream>>>, Error> {
     call.allow_any(RULE)?;
     let (tail, follow) = (call.query.number("tail", 0..=u32::MAX)?, call.query.flag("follow")?.unwrap_or(false));
     let replica = call.query.number("replica", 1..=MAX_REPLICAS)?.map_or(0, |number| number - 1);
+    let (since, timestamps) = (call.query.get("since").map(parse_since).transpose()?, call.query.flag("timestamps")?.unwrap_or(false));
     if !follow && call.query.get("after").is_some() {
         return Err(Error::invalid("after needs follow=true"));
     }
     let reading = call.read().await?;
     let container = operations::find(call, &*reading.view, call.param(0), RULE)?;
-    if follow || replica > 0 {
+    if follow || replica > 0 || since.is_some() {
         relay::require_upgrade(&*reading.view)?;
     }
     drop(reading);
-    let request = LogsRequest { container: container.id, tail, follow, replica, ..LogsRequest::default() };
+    let request = LogsRequest { container: container.id, tail, follow, replica, since, timestamps, ..LogsRequest::default() };
     if !follow {
         let collected = owner::collect(call, owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?).await?;
         return match &collected.ended {
@@ -85,7 +93,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
     }
 
     let after = call.last_event().map(Cursor::parse).transpose()?;
-    let since = after.map(|after| u32::try_from((after.time / NANOSECONDS).saturating_sub(1)).unwrap_or(u32::MAX));
+    let since = after.map(|after| u32::try_from((after.time / NANOSECONDS).saturating_sub(1)).unwrap_or(u32::MAX)).max(since);
     let request = LogsRequest { timestamps: true, since, tail: tail.filter(|_| after.is_none()), ..request };
     let relay = Relay::reserve(call, RULE, &container)?;
     // Without earlier lines there is no timestamp of the engine to resume from.
@@ -94,7 +102,8 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
     let mut lines = Lines { resumed: after.unwrap_or_default(), ..Lines::default() };
     let format = move |output: model::peer::Output| {
         let line = String::from_utf8_lossy(&output.data);
-        let data = json!({"output": lines.accept(&line)?});
+        let text = lines.accept(&line)?;
+        let data = json!({"output": if timestamps { &*line } else { text }});
         Some(sse_event("output", Some(lines.position.to_string()), &data))
     };
     let output = owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?;

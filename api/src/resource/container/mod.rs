@@ -15,4 +15,5 @@ pub(crate) mod owner;
 mod relay;
 mod serving;
 pub(crate) mod session;
+mod state;
 pub(crate) mod volume;

@@ -18,6 +18,7 @@ use super::{
     execution, host,
     outcome::{self, Ended},
     owner,
+    state::Problem,
 };
 use crate::{
     encrypt,
@@ -57,6 +58,8 @@ pub(super) struct ActionResult {
 pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> Result<(Vec<Container>, Pager), Error> {
     call.allow(rule)?;
     let mut pager = Pager::of::<Container>(call)?;
+    let problem = call.query.flag("problem")?;
+    let matches = |container: &Container| problem.is_none_or(|wanted| Problem::of(container).is_some() == wanted);
     let reading = call.read().await?;
     let (view, scope) = (&*reading.view, call.own_scope());
     let marker = match pager.marker {
@@ -66,8 +69,9 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> 
     let rows = match cluster {
         None => {
             pager
-                .select_named(
+                .select_named_where(
                     marker.as_ref(),
+                    matches,
                     |page: &Page| query::list(view, scope, page),
                     |page: &NamePage<'_>| query::list_by_name(view, scope, page),
                 )
@@ -76,7 +80,7 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> 
         Some(name) => {
             let cluster = require_one(cluster::query::find(view, ident(name), scope)?, "cluster", name)?;
             // An administrator may have created containers of another project in this cluster.
-            let own = |container: &Container| container.project_id == cluster.project_id;
+            let own = |container: &Container| container.project_id == cluster.project_id && matches(container);
             pager.select_where(marker.as_ref(), own, |page: &Page| query::of_cluster(view, cluster.id, page)).await?
         }
     };

@@ -43,7 +43,7 @@ pub(super) async fn refreshed(call: &Call<'_>, mut container: Container) -> Cont
         Err(reason) => {
             container.set_status(ContainerStatus::Unknown);
             container.status_reason = Some(reason);
-            container.serving.iter_mut().for_each(|serving| serving.health = None);
+            container.serving = None;
         }
     }
     container
@@ -58,6 +58,20 @@ async fn poll(call: &Call<'_>, container: &Container, limit: Instant) -> Result<
         Err(raft::Error::Refused(reason)) => Err(reason),
         Err(_) => Ok(None),
     }
+}
+
+/// Waits until the owner reaches the container's engine, so that a call that cannot be repeated is not sent to a dead member.
+///
+/// # Errors
+/// 503.
+pub(super) async fn await_reachable(call: &Call<'_>, container: &Container) -> Result<(), Error> {
+    while poll(call, container, call.deadline).await.map_err(Error::busy)?.is_none() {
+        if Instant::now() + RETRY_DELAY >= call.deadline {
+            return Err(Error::busy("the cluster's owner or its engine does not respond; retry later"));
+        }
+        sleep(RETRY_DELAY).await;
+    }
+    Ok(())
 }
 
 /// Opens a stream from the owner, retrying while the cluster has none or is being reassigned.
@@ -82,21 +96,25 @@ pub(super) async fn open(
     };
     // A command may stay silent until the overall wait ends.
     let wait_until = Instant::now() + call.app.settings.container_timeout;
+    let mut last_error = None;
     loop {
         if let Some(owner) = owner(call, cluster).await? {
             match call.app.handle.call_stream(owner, method, Bytes::copy_from_slice(body), call.deadline).await {
                 Ok(mut stream) => match timeout_at(wait_until, stream.next()).await.map_err(|_| unfinished())? {
                     // A remote owner reports `NotNow` as the first item of the stream.
-                    Some(Err(error)) if is_retryable(&error) => {}
+                    Some(Err(error)) if is_retryable(&error) => last_error = Some(error),
                     Some(first) => return Ok((owner, futures::stream::iter([first]).chain(stream).boxed())),
                     None => return Ok((owner, futures::stream::empty().boxed())),
                 },
-                Err(error) if is_retryable(&error) => {}
+                Err(error) if is_retryable(&error) => last_error = Some(error),
                 Err(error) => return Err(words(error)),
             }
         }
         if Instant::now() + RETRY_DELAY >= call.deadline {
-            return Err(Error::busy("the member that owns the cluster cannot be reached; retry later"));
+            return Err(Error::busy(match last_error {
+                Some(raft::Error::NotNow(reason)) => format!("{reason}; retry later"),
+                _ => "the member that owns the cluster cannot be reached; retry later".to_owned(),
+            }));
         }
         sleep(RETRY_DELAY).await;
     }

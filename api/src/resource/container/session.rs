@@ -16,7 +16,11 @@ use model::{
 use prost::Message as _;
 use serde_json::json;
 
-use super::{classic::COMMAND_MAX, execution, operations, owner, relay::Relay};
+use super::{
+    classic::COMMAND_MAX,
+    execution, operations, owner,
+    relay::{self, Relay},
+};
 use crate::{
     error::Error,
     rest::{
@@ -86,8 +90,13 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Reply<Raw<EventStream>>, Err
     let mut fields = call.fields()?;
     let request = read_open(&mut fields);
     fields.finish()?;
-    let container = operations::find(call, &*call.read_newest().await?.view, call.param(0), RULE)?;
+    let reading = call.read_newest().await?;
+    let container = operations::find(call, &*reading.view, call.param(0), RULE)?;
+    relay::require_upgrade(&*reading.view)?;
+    drop(reading);
     let relay = Relay::reserve(call, RULE, &container)?;
+    // Before the idempotency key is spent, so that the client can retry through a failover.
+    owner::await_reachable(call, &container).await?;
     if call.write(Command::ContainerSession(ContainerSession { id: container.id })).await?.replayed {
         return Err(execution::requested_before());
     }

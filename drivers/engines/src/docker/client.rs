@@ -9,6 +9,7 @@ use std::{
 use bollard::errors::Error as Failure;
 use drivers_core::{Access, Error, ObservedEngine, caller, limit, untrusted::cut};
 use http::uri::Authority;
+use jiff::Timestamp;
 use tokio::time::Instant;
 use traces::{Kind, Span};
 
@@ -22,6 +23,8 @@ const MAX_MESSAGE: usize = 4000;
 const OVERLOAD_BACKOFF: Duration = Duration::from_secs(2);
 /// The time for which the engine's status is reused. Thousands of clusters may share an engine, and its status is the same for all.
 const STATUS_MAX_AGE: Duration = Duration::from_millis(250);
+/// The time for which a reading of the engine's clock is extrapolated.
+const CLOCK_MAX_AGE: Duration = Duration::from_secs(60);
 
 /// Schemes for plain connections.
 const PLAIN: [&str; 2] = ["tcp://", "http://"];
@@ -38,6 +41,8 @@ pub struct Client {
     cached: Mutex<Option<bollard::Docker>>,
     /// The engine's last status, and when it was requested.
     status: Mutex<Option<(ObservedEngine, Instant)>>,
+    /// The last reading of the engine's clock, and when it arrived.
+    clock: Mutex<Option<(Timestamp, Instant)>>,
 }
 
 /// A failed call. Error responses stay raw, so that callers can interpret the status code.
@@ -54,7 +59,7 @@ impl Client {
     pub fn new(address: &str) -> Result<Self, Error> {
         let path = address.strip_prefix("unix://").is_some_and(|path| path.starts_with('/'));
         if path || authority(address, PLAIN).is_some() {
-            return Ok(Self { address: address.to_owned(), access: None, cached: Mutex::default(), status: Mutex::default() });
+            return Ok(Self::unchecked(address, None));
         }
         Err(Error::Refused(format!("invalid Docker Engine address {address:?}; expected unix:///path or tcp://host:port")))
     }
@@ -62,9 +67,25 @@ impl Client {
     /// Creates a TLS client for `tcp://host:port` or `https://host:port`. Fails if the address is invalid.
     pub fn secured(address: &str, access: Access) -> Result<Self, Error> {
         if authority(address, SECURED).is_some() {
-            return Ok(Self { address: address.to_owned(), access: Some(access), cached: Mutex::default(), status: Mutex::default() });
+            return Ok(Self::unchecked(address, Some(access)));
         }
         Err(Error::Refused(format!("invalid Docker Engine TLS address {address:?}; expected tcp://host:port or https://host:port")))
+    }
+
+    fn unchecked(address: &str, access: Option<Access>) -> Self {
+        Self { address: address.to_owned(), access, cached: Mutex::default(), status: Mutex::default(), clock: Mutex::default() }
+    }
+
+    /// Returns the engine's time, if it reports one. The times in its responses cannot be compared with a member's clock.
+    pub(crate) async fn now(&self) -> Result<Option<Timestamp>, Error> {
+        let last = *self.clock.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((time, read)) = last.filter(|(_, read)| read.elapsed() < CLOCK_MAX_AGE) {
+            return Ok(time.checked_add(read.elapsed()).ok());
+        }
+        let reported = Box::pin(self.docker()?.info()).await.map_err(CallError::from)?.system_time;
+        let time = reported.and_then(|time| time.parse::<Timestamp>().ok());
+        *self.clock.lock().unwrap_or_else(PoisonError::into_inner) = time.map(|time| (time, Instant::now()));
+        Ok(time)
     }
 
     /// Returns the address as configured.

@@ -198,9 +198,11 @@ async fn tagged(client: &Client, cluster: ClusterId) -> Result<Vec<ContainerSumm
 
 /// Returns `None` if the container does not exist, and `Some(None)` if it is not ours.
 async fn inspect(client: &Client, name: &str) -> Result<Option<Option<Replica>>, Error> {
-    match client.docker()?.inspect_container(name, None).await.map_err(CallError::from) {
-        Ok(reported) => Ok(Some(Replica::of(reported, &client.host()))),
-        Err(CallError::Response(404, _)) => Ok(None),
-        Err(failure) => Err(failure.into()),
-    }
+    let reported = match client.docker()?.inspect_container(name, None).await.map_err(CallError::from) {
+        Ok(reported) => Box::new(reported),
+        Err(CallError::Response(404, _)) => return Ok(None),
+        Err(failure) => return Err(failure.into()),
+    };
+    let now = if reported.restart_count > Some(0) { client.now().await? } else { None };
+    Ok(Some(Replica::of(*reported, &client.host(), now)))
 }

@@ -14,6 +14,7 @@ mod client;
 pub mod containers;
 mod engine;
 pub(crate) mod events;
+pub(crate) mod health_check;
 pub mod images;
 mod meter;
 pub mod name;

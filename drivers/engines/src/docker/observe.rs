@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, HashMap};
 
 use bollard::models::{
     ContainerInspectResponse, ContainerState, ContainerStateStatusEnum as DockerStatus, ContainerSummary,
-    ContainerSummaryStateEnum as SummaryStatus, EndpointSettings, SystemInfo,
+    ContainerSummaryStateEnum as SummaryStatus, EndpointSettings, HealthStatusEnum, SystemInfo,
 };
 use drivers_core::{ObservedContainer, ObservedEngine, ObservedNode, mark};
 use model::{cluster::Health, container::ContainerStatus};
+
+/// The most characters that are kept of a health check's output.
+const MAX_CHECK_OUTPUT: usize = 300;
 
 /// Converts an inspection. Returns `None` if the container lacks our labels.
 pub(crate) fn container(reported: ContainerInspectResponse) -> Option<ObservedContainer> {
@@ -17,7 +20,7 @@ pub(crate) fn container(reported: ContainerInspectResponse) -> Option<ObservedCo
     observed.external_id = reported.id?;
     observed.image = config.image.unwrap_or_default();
     observed.status = status(&state);
-    observed.reason = reason(&state);
+    observed.reason = reason(&state, reported.restart_count.unwrap_or(0));
     observed.exit_code = state.exit_code.filter(|_| matches!(state.status, Some(DockerStatus::EXITED | DockerStatus::DEAD)));
     observed.address = address(reported.network_settings.and_then(|settings| settings.networks));
     Some(observed)
@@ -95,12 +98,29 @@ fn status(state: &ContainerState) -> ContainerStatus {
     }
 }
 
-fn reason(state: &ContainerState) -> Option<String> {
+fn reason(state: &ContainerState, restarts: i64) -> Option<String> {
+    let is_up = matches!(state.status, Some(DockerStatus::RUNNING | DockerStatus::RESTARTING));
+    let count = (is_up && restarts > 0).then(|| format!("{restarts} restart{}", if restarts == 1 { "" } else { "s" }));
+    count.into_iter().chain(cause(state)).reduce(|count, cause| format!("{count}; {cause}"))
+}
+
+fn failed_check(state: &ContainerState) -> Option<String> {
+    let health = state.health.as_ref().filter(|health| health.status == Some(HealthStatusEnum::UNHEALTHY))?;
+    let last = health.log.as_ref()?.last()?;
+    // A program's error is at the end of its output.
+    let output = Vec::from_iter(last.output.as_deref().unwrap_or_default().split_whitespace()).join(" ");
+    let output = String::from_iter(output.chars().skip(output.chars().count().saturating_sub(MAX_CHECK_OUTPUT)));
+    let separator = if output.is_empty() { "" } else { ": " };
+    Some(format!("the health check failed with exit status {}{separator}{output}", last.exit_code?))
+}
+
+fn cause(state: &ContainerState) -> Option<String> {
     if let Some(error) = state.error.as_ref().filter(|error| !error.is_empty()) {
         return Some(error.clone());
     }
     match (state.status, state.oom_killed, state.exit_code) {
-        (Some(DockerStatus::EXITED), Some(true), _) => Some("killed: out of memory".to_owned()),
+        (Some(DockerStatus::RUNNING), ..) => failed_check(state),
+        (Some(DockerStatus::EXITED | DockerStatus::RESTARTING), Some(true), _) => Some("killed: out of memory".to_owned()),
         (Some(DockerStatus::EXITED), _, Some(code)) if code != 0 => Some(format!("ended with exit status {code}")),
         (Some(DockerStatus::RESTARTING), _, Some(code)) => Some(format!("restarting after exit status {code}")),
         (Some(DockerStatus::DEAD), ..) => Some("the engine failed to remove the container".to_owned()),

@@ -4,12 +4,18 @@ use std::collections::HashMap;
 
 use bollard::models::{ContainerInspectResponse, ContainerStateStatusEnum as DockerStatus, HealthStatusEnum, PortMap};
 use drivers_core::{Error, ObservedContainer, mark};
+use jiff::{SignedDuration, Timestamp};
 use model::container::{
     ContainerStatus, Serving,
     serving::{ContainerHealth, Endpoint, MAX_REPLICAS},
 };
 
 use super::observe;
+
+/// The restarts from which a replica counts as running only after [`STABLE`]. Otherwise a crash loop would look healthy between crashes.
+const LOOP_RESTARTS: i64 = 2;
+/// After this run time, Docker resets its own backoff.
+const STABLE: SignedDuration = SignedDuration::from_secs(10);
 
 /// One Docker container with our labels.
 #[derive(Clone, Debug)]
@@ -40,16 +46,16 @@ impl Replica {
         Self { observed, index: 0, count: 1 }
     }
 
-    /// Converts an inspection. `host` stands for a port that is published on all addresses.
-    pub(crate) fn of(reported: ContainerInspectResponse, host: &str) -> Option<Self> {
+    /// Converts an inspection. `host` stands for a port that is published on all addresses, and `now` is the engine's time.
+    pub(crate) fn of(reported: ContainerInspectResponse, host: &str, now: Option<Timestamp>) -> Option<Self> {
         let labels = reported.config.as_ref()?.labels.as_ref()?;
         let (count, index) = (count(labels), labels.get(mark::REPLICA).and_then(|index| index.parse().ok()).unwrap_or(0));
-        let serving = count.map(|_| serving(&reported, host));
+        let serving = count.map(|_| serving(&reported, host, now));
         Some(Self { observed: ObservedContainer { serving, ..observe::container(reported)? }, index, count: count.unwrap_or(1) })
     }
 }
 
-fn serving(reported: &ContainerInspectResponse, host: &str) -> Serving {
+fn serving(reported: &ContainerInspectResponse, host: &str, now: Option<Timestamp>) -> Serving {
     let Some(state) = reported.state.as_ref().filter(|state| state.status == Some(DockerStatus::RUNNING)) else {
         return Serving::default();
     };
@@ -60,7 +66,12 @@ fn serving(reported: &ContainerInspectResponse, host: &str) -> Serving {
         Some(HealthStatusEnum::NONE | HealthStatusEnum::EMPTY) | None => None,
     };
     let ports = reported.network_settings.as_ref().and_then(|settings| settings.ports.as_ref());
-    Serving { running: 1, health: health.map(i32::from), endpoints: ports.map(|ports| endpoints(ports, host)).unwrap_or_default() }
+    let endpoints = ports.map(|ports| endpoints(ports, host)).unwrap_or_default();
+    let uptime = now.and_then(|now| Some(now.duration_since(state.started_at.as_ref()?.parse().ok()?)));
+    if reported.restart_count >= Some(LOOP_RESTARTS) && uptime.is_none_or(|uptime| uptime < STABLE) {
+        return Serving { endpoints, ..Serving::default() };
+    }
+    Serving { running: 1, health: health.map(i32::from), endpoints }
 }
 
 fn endpoints(ports: &PortMap, host: &str) -> Vec<Endpoint> {
@@ -88,7 +99,9 @@ pub(crate) fn combine(mut replicas: Vec<Replica>) -> Option<ObservedContainer> {
     }
     let (parts, has) = (|| all.iter().filter_map(|one| one.serving.as_ref()), |status| all.iter().any(|one| one.status == status));
     let (running, is_whole) = (parts().map(|part| part.running).sum(), u32::try_from(all.len()) == Ok(count));
-    let reason = all.iter().find_map(|one| one.reason.as_deref()).or((!is_whole).then_some("a replica no longer exists on the engine"));
+    let severity = |one: &&ObservedContainer| one.serving.as_ref().map(|serving| (serving.running == 0, serving.health));
+    let reason = all.iter().rev().filter(|one| one.reason.is_some()).max_by_key(severity).and_then(|one| one.reason.as_deref());
+    let reason = if is_whole { reason } else { Some("a replica no longer exists on the engine") };
     let worst = parts().filter_map(|part| part.health).max();
     let health = worst.map(|worst| if running < count { ContainerHealth::Unhealthy.into() } else { worst });
     combined.serving = Some(Serving { running, health, endpoints: parts().flat_map(|part| part.endpoints.clone()).collect() });
@@ -118,7 +131,26 @@ mod tests {
             "Id": index.to_string(), "Config": {"Labels": labels}, "NetworkSettings": {"Ports": {"80/tcp": bindings, "9/udp": null}},
             "State": {"Status": status, "ExitCode": exit_code, "Health": {"Status": health}},
         });
-        Replica::of(serde_json::from_value(reported).unwrap(), "192.0.2.1").unwrap()
+        Replica::of(serde_json::from_value(reported).unwrap(), "192.0.2.1", None).unwrap()
+    }
+
+    #[test]
+    fn a_crash_loop_does_not_count_as_running_between_its_crashes() {
+        let id = "00000000-0000-0000-0000-000000000001";
+        for (status, restarts, uptime, running, reason) in [
+            ("running", 1, 0, 1, "1 restart"),
+            ("running", 19, 9, 0, "19 restarts"),
+            ("running", 19, 10, 1, "19 restarts"),
+            ("restarting", 3, 60, 0, "3 restarts; killed: out of memory"),
+        ] {
+            let reported = json!({
+                "Id": "a", "RestartCount": restarts, "Config": {"Labels": {mark::CONTAINER: id, mark::CLUSTER: id, mark::REPLICAS: "1"}},
+                "State": {"Status": status, "OOMKilled": true, "StartedAt": "1970-01-01T00:00:00Z"},
+            });
+            let observed =
+                Replica::of(serde_json::from_value(reported).unwrap(), "", Timestamp::from_second(uptime).ok()).unwrap().observed;
+            assert_eq!((observed.serving.unwrap().running, observed.reason.as_deref()), (running, Some(reason)));
+        }
     }
 
     #[test]

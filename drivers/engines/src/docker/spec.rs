@@ -5,11 +5,13 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use bollard::models::{ContainerCreateBody, HealthConfig, HostConfig, PortBinding, PortMap, RestartPolicyNameEnum as Restart};
+use bollard::models::{
+    ContainerCreateBody, EndpointSettings, HostConfig, NetworkingConfig, PortBinding, PortMap, RestartPolicyNameEnum as Restart,
+};
 use drivers_core::{DesiredContainer, Error, Mark, mark};
-use model::container::{HealthCheck, RestartPolicy};
+use model::container::RestartPolicy;
 
-use crate::docker::volumes;
+use crate::docker::{health_check, volumes};
 
 /// Returns the labels of a new container or service.
 pub fn labels(mark: &Mark, desired: &DesiredContainer) -> HashMap<String, String> {
@@ -18,17 +20,11 @@ pub fn labels(mark: &Mark, desired: &DesiredContainer) -> HashMap<String, String
     mark.labels().into_iter().chain(own).chain(replicas).map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
-/// Converts a health check. Like every command line, it runs without a shell.
-pub(crate) fn health_check(check: &HealthCheck) -> Result<HealthConfig, Error> {
-    let nanoseconds = |seconds: u32| Some(i64::from(seconds) * 1_000_000_000);
-    Ok(HealthConfig {
-        test: Some([vec!["CMD".to_owned()], split_command(&check.command)?].concat()),
-        interval: nanoseconds(check.interval_s),
-        timeout: nanoseconds(check.timeout_s),
-        retries: Some(check.retries.into()),
-        start_period: nanoseconds(check.start_period_s),
-        start_interval: None,
-    })
+/// Lets the network's other containers resolve the name. One with a dot is left out, because it could hide a host of the internet.
+fn alias(name: &str, network: &str) -> Option<NetworkingConfig> {
+    let is_label = (1..=63).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    let endpoint = EndpointSettings { aliases: Some(vec![name.to_owned()]), ..EndpointSettings::default() };
+    is_label.then(|| NetworkingConfig { endpoints_config: Some([(network.to_owned(), endpoint)].into()) })
 }
 
 fn port_bindings(desired: &DesiredContainer, replica: u32) -> PortMap {
@@ -62,7 +58,8 @@ pub(crate) fn body(mark: &Mark, desired: &DesiredContainer, replica: u32, networ
         env: Some(environment(&spec.environment)?),
         labels: Some(labels),
         exposed_ports: ports.as_ref().map(|ports| ports.keys().cloned().collect()),
-        healthcheck: spec.health_check.as_ref().map(health_check).transpose()?,
+        healthcheck: spec.health_check.as_ref().map(health_check::config).transpose()?,
+        networking_config: network.and_then(|network| alias(&spec.name, network)),
         host_config: Some(HostConfig {
             memory,
             port_bindings: ports,

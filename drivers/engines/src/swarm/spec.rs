@@ -8,7 +8,7 @@ use bollard::models::{
 use drivers_core::{DesiredContainer, Error, Mark, limit};
 use model::container::{Port, RestartPolicy};
 
-use crate::docker::{name, spec, volumes};
+use crate::docker::{health_check, name, spec, volumes};
 
 /// Label with a service's health check, as JSON. Members of 0.2.0 cannot read the field itself, so without the label their
 /// updates would remove it.
@@ -33,7 +33,7 @@ pub(super) fn service(mark: &Mark, desired: &DesiredContainer, machine: Option<&
         // These labels identify the container's events.
         labels: Some(labels.clone()),
         mounts: Some(volumes::mounts(mark, desired)),
-        healthcheck: spec.health_check.as_ref().map(spec::health_check).transpose()?,
+        healthcheck: spec.health_check.as_ref().map(health_check::config).transpose()?,
         stop_grace_period: i64::try_from(limit::GRACE.as_nanos()).ok(),
         ..TaskSpecContainerSpec::default()
     };

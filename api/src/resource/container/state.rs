@@ -1,0 +1,101 @@
+//! Judges a container for its user. Magnum's `status` cannot: it is `Running` in a crash loop, and `Stopped` after a kill for memory.
+
+use model::container::{Container, ContainerStatus, Wanted, serving::ContainerHealth};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(inline)]
+pub(super) enum State {
+    Running,
+    Starting,
+    Unhealthy,
+    Degraded,
+    Restarting,
+    Paused,
+    Stopped,
+    Failed,
+    Error,
+    Unknown,
+}
+
+impl State {
+    pub(super) fn of(container: &Container) -> Self {
+        // A stop ends the process with a signal, which is no failure.
+        let has_failed = container.wanted() == Wanted::Running && container.exit_code.is_some_and(|code| code != 0);
+        match container.status() {
+            ContainerStatus::Running => Self::of_running(container),
+            ContainerStatus::Stopped if has_failed => Self::Failed,
+            ContainerStatus::Stopped => Self::Stopped,
+            ContainerStatus::Paused => Self::Paused,
+            ContainerStatus::Error => Self::Error,
+            ContainerStatus::Unknown => Self::Unknown,
+        }
+    }
+
+    fn of_running(container: &Container) -> Self {
+        let Some(serving) = &container.serving else { return Self::Running };
+        match serving.health.map(|_| serving.health()) {
+            Some(ContainerHealth::Starting) => Self::Starting,
+            _ if serving.running == 0 => Self::Restarting,
+            _ if serving.running < container.spec.replica_count() => Self::Degraded,
+            Some(ContainerHealth::Unhealthy) => Self::Unhealthy,
+            Some(ContainerHealth::Healthy) | None => Self::Running,
+        }
+    }
+}
+
+/// The reason why a container needs its user's attention.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ContainerProblem")]
+pub(super) struct Problem<'a> {
+    cause: &'a str,
+    remedy: &'static str,
+}
+
+impl<'a> Problem<'a> {
+    pub(super) fn of(container: &'a Container) -> Option<Self> {
+        let reason = container.status_reason.as_deref();
+        let (cause, remedy) = match State::of(container) {
+            State::Running | State::Starting | State::Paused | State::Stopped => return None,
+            State::Unhealthy => ("the health check fails", "Read its logs, and run the health check's command in it."),
+            State::Degraded => ("some replicas do not run", "Read the logs of each replica. If one is missing, run the container anew."),
+            State::Restarting | State::Failed => {
+                ("its process has ended", "Read its logs, and run it anew with a corrected command, environment or memory limit.")
+            }
+            State::Error => ("the engine cannot run it", "Correct the cause, then delete the container and run it anew."),
+            // Without a reason, it is still being created.
+            State::Unknown => (reason?, "Check the health of its cluster."),
+        };
+        Some(Self { cause: reason.unwrap_or(cause), remedy })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::container::{ContainerSpec, Serving};
+
+    use super::*;
+
+    #[test]
+    fn only_a_container_that_does_as_it_was_told_has_no_problem() {
+        use ContainerStatus::{Running, Stopped, Unknown};
+        for (wanted, status, running, health, exit_code, expected) in [
+            (Wanted::Running, Running, 2, None, None, (State::Running, false)),
+            (Wanted::Running, Running, 0, Some(ContainerHealth::Starting), None, (State::Starting, false)),
+            (Wanted::Running, Running, 2, Some(ContainerHealth::Unhealthy), None, (State::Unhealthy, true)),
+            (Wanted::Running, Running, 1, None, None, (State::Degraded, true)),
+            (Wanted::Running, Running, 0, None, None, (State::Restarting, true)),
+            (Wanted::Running, Stopped, 0, None, Some(0), (State::Stopped, false)),
+            (Wanted::Running, Stopped, 0, None, Some(137), (State::Failed, true)),
+            (Wanted::Stopped, Stopped, 0, None, Some(137), (State::Stopped, false)),
+            (Wanted::Created, Unknown, 0, None, None, (State::Unknown, false)),
+        ] {
+            let serving = Some(Serving { running, health: health.map(i32::from), endpoints: Vec::new() });
+            let spec = ContainerSpec { replicas: Some(2), ..ContainerSpec::default() };
+            let container = Container { wanted: wanted.into(), status: status.into(), spec, serving, exit_code, ..Container::default() };
+            assert_eq!((State::of(&container), Problem::of(&container).is_some()), expected);
+        }
+    }
+}
