@@ -6,6 +6,7 @@ use std::{
 };
 
 use clap::Args;
+use jiff::{SignedDuration, Timestamp, ZonedDateTime};
 
 use super::{Client, render::inline};
 use crate::{
@@ -28,6 +29,27 @@ pub(crate) struct Logs {
     /// The number of the replica [default: 1]
     #[arg(long, value_name = "NUMBER")]
     replica: Option<u32>,
+    /// Only lines since then: a duration such as 10m, a date or time such as 2027-01-31T12:00, or Unix seconds
+    #[arg(long, value_name = "TIME", value_parser = |text: &str| parse_since(text, &ZonedDateTime::now()))]
+    since: Option<Timestamp>,
+    /// Begin each line with its time
+    #[arg(long, short)]
+    timestamps: bool,
+}
+
+/// As with Docker, a time without an offset is local.
+fn parse_since(text: &str, now: &ZonedDateTime) -> Result<Timestamp, &'static str> {
+    let time = text.parse().ok().or_else(|| Timestamp::from_second(text.parse().ok()?).ok());
+    let time = time.or_else(|| now.time_zone().to_timestamp(text.parse().ok()?).ok());
+    let age = || input::duration(text).or_else(|| text.parse::<SignedDuration>().ok()?.try_into().ok());
+    time.or_else(|| now.timestamp().checked_sub(age()?).ok()).ok_or("must be a duration such as 10m, or a time such as 2027-01-31T12:00")
+}
+
+/// The reason why following has ended.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum End {
+    Exited,
+    ClosedPipe,
 }
 
 /// Returns the error that an event `error` reports.
@@ -38,16 +60,14 @@ pub(super) fn failure(event: &Event) -> Error {
 impl Logs {
     pub(super) fn run(&self, client: &Client, request: Request) -> Result<(), Error> {
         let request = request.query("tail", self.tail).query("replica", self.replica);
-        if self.follow {
-            client.api.block_on(follow(client, request.query("follow", Some(true))))
-        } else {
-            client.print_field(&request, "output")
-        }
+        let request = request.query("since", self.since).query("timestamps", self.timestamps.then_some(true));
+        if self.follow { client.api.block_on(follow(client, request)).map(drop) } else { client.print_field(&request, "output") }
     }
 }
 
-async fn follow(client: &Client, request: Request) -> Result<(), Error> {
-    let (mut after, mut empty_streams) = (None, 0);
+pub(super) async fn follow(client: &Client, request: Request) -> Result<End, Error> {
+    let request = request.query("follow", Some(true));
+    let (mut after, mut empty_streams, mut has_warned) = (None, 0, false);
     while empty_streams < MAX_EMPTY_STREAMS {
         empty_streams += 1;
         let mut events = Events::new(client.api.open(&request.clone().query("after", after.as_ref())).await?);
@@ -55,18 +75,35 @@ async fn follow(client: &Client, request: Request) -> Result<(), Error> {
             after = event.id.take().or(after);
             let text = match event.name.as_str() {
                 "open" => continue,
-                "end" => return Ok(()),
+                "end" => return Ok(End::Exited),
                 "error" => return Err(failure(&event)),
                 "output" if client.output.json => format!("{}\n", event.data),
                 _ => event.data["output"].as_str().unwrap_or_default().to_owned(),
             };
             empty_streams = 0;
+            if text.contains(char::REPLACEMENT_CHARACTER) && !std::mem::replace(&mut has_warned, true) {
+                eprintln!("jeroboam: warning: logs are text, so bytes that are not UTF-8 were replaced; `container exec` keeps them");
+            }
             match std::io::stdout().write_all(text.as_bytes()).and_then(|()| std::io::stdout().flush()) {
-                Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
+                Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(End::ClosedPipe),
                 result => result.map_err(Error::system("standard output"))?,
             }
         }
         tokio::time::sleep(RECONNECT_PAUSE).await;
     }
     Err(Error::Unreachable("the stream of the logs keeps breaking off".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn since_takes_the_forms_of_docker() {
+        let now = "1970-01-02T01:30:00+01:00[+01:00]".parse().unwrap();
+        for text in ["90m", "1h30m", "82800", "1970-01-02", "1970-01-02T00:00", "1970-01-01T23:00:00Z", "1970-01-02T01:00:00+02:00"] {
+            assert_eq!(parse_since(text, &now).map(Timestamp::as_second), Ok(82_800), "{text}");
+        }
+        assert!(["", "yesterday", "-5m", "01/02/1970"].iter().all(|text| parse_since(text, &now).is_err()));
+    }
 }

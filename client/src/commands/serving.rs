@@ -21,7 +21,7 @@ pub(super) struct Serving {
     /// The number of copies to run [default: 1]
     #[arg(long, value_name = "COUNT")]
     replicas: Option<u32>,
-    /// A command line that exits with 0 while the container is healthy. It runs without a shell
+    /// A command line that exits with 0 while the container is healthy. A shell runs it if it has shell syntax
     #[arg(long, value_name = "COMMAND")]
     health_cmd: Option<String>,
     /// The time between two health checks [default: 10s]

@@ -1,6 +1,6 @@
-//! `jeroboam container exec` with input or a terminal.
+//! `jeroboam container exec`, as a session that streams exact bytes.
 
-use std::io::{IsTerminal as _, Read as _, Write as _, stderr, stdin, stdout};
+use std::io::{ErrorKind, IsTerminal as _, Read as _, Write as _, stderr, stdin, stdout};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::Args;
@@ -21,10 +21,12 @@ use crate::{
 const CHUNK_BYTES: usize = 32 << 10;
 /// The most chunks in one request.
 const BATCH: usize = 4;
+/// The most output that is dropped after its reader has left.
+const MAX_UNREAD: usize = 16 << 20;
 
 #[derive(Debug, Args)]
 pub(crate) struct Interaction {
-    /// Pass standard input to the command, and print its output as it comes
+    /// Pass standard input to the command
     #[arg(long, short)]
     interactive: bool,
     /// Give the command a terminal. With --interactive, it gets every key, also Ctrl-C
@@ -126,12 +128,17 @@ fn interrupted() -> Error {
 
 /// Prints the output, and returns the command's exit status.
 async fn print_output(mut events: Events) -> Result<u8, Error> {
+    let mut unread = 0;
     loop {
         let event = events.next().await.ok_or_else(interrupted)?;
         let data =
             STANDARD.decode(event.data["data"].as_str().unwrap_or_default()).map_err(|error| invalid_response(&error.to_string()))?;
         match event.name.as_str() {
-            "stdout" => stdout().write_all(&data).and_then(|()| stdout().flush()).map_err(Error::system("standard output"))?,
+            "stdout" => match stdout().write_all(&data).and_then(|()| stdout().flush()) {
+                // As in `exec … | grep -q`, whose status is still the command's.
+                Err(error) if error.kind() == ErrorKind::BrokenPipe && unread < MAX_UNREAD => unread += data.len(),
+                result => result.map_err(Error::system("standard output"))?,
+            },
             "stderr" => stderr().write_all(&data).map_err(Error::system("standard error"))?,
             "error" => return Err(failure(&event)),
             "end" => return super::exit_status(&event.data),

@@ -66,7 +66,7 @@ impl Tenant {
     }
 
     #[track_caller]
-    fn until(&self, container: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    pub(super) fn until(&self, container: &str, holds: impl Fn(&Value) -> bool) -> Value {
         let mut shown = Value::Null;
         for _ in 0..300 {
             shown = self.json(&format!("container show {container}"));
@@ -79,7 +79,7 @@ impl Tenant {
     }
 
     /// Runs a command with this input, and returns its exit status, standard output and standard error.
-    fn piped(&self, line: &str, input: Vec<u8>) -> (Option<i32>, Vec<u8>, String) {
+    pub(super) fn piped(&self, line: &str, input: Vec<u8>) -> (Option<i32>, Vec<u8>, String) {
         let mut child = self.command(line).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut stdin = child.stdin.take().unwrap();
         std::thread::spawn(move || stdin.write_all(&input));
@@ -118,6 +118,7 @@ fn a_web_server_from_a_private_registry_outlasts_its_crash_and_its_owner() {
     // A refusal is the result of one attempt. A failure that is retried would end as 503, or not within the request.
     tenant.fails(&format!("container run --cluster web {}", registry.image()), 1, "no basic auth credentials (HTTP 400)");
     tenant.fails(&run("wrong", "wrong"), 1, "authentication required (HTTP 400)");
+    assert_eq!(tenant.text("container ls --json"), "[]\n", "a failed run leaves nothing");
     let started = tenant.text(&run("server", PASSWORD));
     let shown = tenant.until("server", |shown| shown["health"] == "healthy");
     let address = addresses(&shown).remove(0);

@@ -1,26 +1,34 @@
 //! `jeroboam container`
 
+mod create;
+mod environment;
+mod run;
+
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
+use self::{create::Create, run::Run};
 use super::{
     Client, Resolved,
     change::DEFAULT_TIMEOUT,
-    fields::{self, Pair, parse_pair},
+    fields,
     logs::Logs,
     progress::Progress,
     render::{self, inline},
-    serving::{self, Serving},
+    serving,
     session::Interaction,
 };
 use crate::{Error, api::Request};
 
 const CONTAINERS: &str = "containers";
+/// The most characters of a command or a problem in the list.
+const COLUMN_WIDTH: usize = 50;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Container {
     /// List the project's containers
+    #[command(visible_aliases = ["ls", "ps"])]
     List {
         /// Only those of this cluster
         #[arg(long)]
@@ -29,7 +37,7 @@ pub(crate) enum Container {
     /// Show a container
     Show(Target),
     /// Create a container and start it
-    Run(Create),
+    Run(Run),
     /// Create a stopped container
     Create(Create),
     /// Start a container
@@ -60,6 +68,7 @@ pub(crate) enum Container {
         words: Vec<String>,
     },
     /// Delete a container and its own volumes
+    #[command(visible_alias = "rm")]
     Delete(Target),
 }
 
@@ -70,48 +79,6 @@ pub(crate) struct Target {
     /// Its cluster, if several have a container of that name
     #[arg(long)]
     cluster: Option<String>,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Create {
-    /// The cluster's name or UUID
-    #[arg(long)]
-    cluster: String,
-    /// The new container's name
-    #[arg(long)]
-    name: Option<String>,
-    /// Set an environment variable
-    #[arg(long, short, value_name = "KEY=VALUE", value_parser = parse_pair)]
-    env: Vec<Pair>,
-    /// The memory limit, such as 64m
-    #[arg(long, value_name = "SIZE")]
-    memory: Option<String>,
-    /// Mount a volume, as in /data,size=5. The fields are size, type, name, id and read_only
-    #[arg(long, value_name = "PATH[,FIELD=VALUE…]", value_parser = parse_volume)]
-    volume: Vec<Value>,
-    #[command(flatten)]
-    serving: Serving,
-    /// The image, and then the command with its arguments [default: the image's command]
-    #[arg(required = true, trailing_var_arg = true, value_name = "IMAGE [COMMAND]")]
-    words: Vec<String>,
-}
-
-fn parse_volume(text: &str) -> Result<Value, String> {
-    let mut parts = text.split(',');
-    let volume = json!({"mount_path": parts.next()});
-    fields::extend(volume, &parts.map(parse_pair).collect::<Result<Vec<_>, _>>()?).map_err(|error| error.to_string())
-}
-
-impl Create {
-    fn send(&self, client: &Client) -> Result<Value, Error> {
-        let mut body = json!({
-            "bay_uuid": self.cluster, "name": self.name, "image": self.words.first(), "memory": self.memory,
-            "command": fields::command_line(self.words.get(1..).unwrap_or_default())?, "environment": fields::dictionary(&self.env)?,
-            "volumes": Some(&self.volume).filter(|volumes| !volumes.is_empty()),
-        });
-        self.serving.add_to(&mut body)?;
-        Ok(client.api.send(&Request::new(Method::POST, &[CONTAINERS])?.json(body).waits_for_engine())?.body)
-    }
 }
 
 impl Target {
@@ -125,13 +92,19 @@ impl Target {
 }
 
 /// Sends an action, and returns when it has ended.
-fn act(client: &Client, container: &Value, action: &str, state: &str) -> Result<(), Error> {
+fn perform(client: &Client, container: &Value, action: &str) -> Result<(), Error> {
     let resolved = Resolved::new(container, 0)?;
     let response = client.api.send(&Request::new(Method::PUT, &[CONTAINERS, &resolved.uuid, action])?.waits_for_engine())?;
     if response.status == StatusCode::ACCEPTED {
         let cluster = client.cluster(&inline(&container["bay_uuid"]))?;
         Progress::new(&client.api, &cluster, DEFAULT_TIMEOUT).of_operation(&inline(&response.body["operation"]))?;
     }
+    Ok(())
+}
+
+/// Confirms an action, with the container's addresses.
+fn report(client: &Client, container: &Value, state: &str) -> Result<(), Error> {
+    let resolved = Resolved::new(container, 0)?;
     if container["ports"].is_null() || client.output.json {
         return client.confirm("container", &resolved, state);
     }
@@ -141,6 +114,11 @@ fn act(client: &Client, container: &Value, action: &str, state: &str) -> Result<
         &resolved,
         &(state.to_owned() + &String::from_iter(addresses.iter().map(|address| format!("\n  {address}")))),
     )
+}
+
+fn shortened(value: &Value) -> Value {
+    let text = value.as_str().unwrap_or_default();
+    text.char_indices().nth(COLUMN_WIDTH).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end])).into()
 }
 
 /// Returns a container as a row of the list.
@@ -153,39 +131,56 @@ fn row(container: &Value) -> Value {
     let details = Vec::from_iter(details.into_iter().flatten()).join(", ");
     let mut row = container.clone();
     row["ports"] = serving::addresses(container).join(" ").into();
+    (row["command"], row["problem"]) = (shortened(&container["command"]), shortened(&container["problem"]["cause"]));
+    if container["state"] == "restarting" {
+        row["status"] = "Restarting".into();
+    }
     if !details.is_empty() {
-        row["status"] = format!("{} ({details})", inline(&container["status"])).into();
+        row["status"] = format!("{} ({details})", inline(&row["status"])).into();
     }
     row
+}
+
+/// Returns the command's exit status. The action `execute` collects the output as text, so it serves only where a session cannot.
+fn exec(client: &Client, target: &Target, interaction: &Interaction, words: &[String]) -> Result<u8, Error> {
+    let (uuid, command) = (client.resolve(&target.request()?)?.uuid, fields::command_line(words)?);
+    if interaction.is_requested() || !client.output.json {
+        match interaction.run(client, &uuid, command.clone()) {
+            Err(Error::Refused(message)) if !interaction.is_requested() && message.contains("upgrade that has not been finalized") => {
+                eprintln!("jeroboam: warning: until the operator finalizes the upgrade, the output is text of at most 1 MiB");
+            }
+            status => return status,
+        }
+    }
+    client.execute(&Request::new(Method::PUT, &[CONTAINERS, &uuid, "execute"])?.json(json!({"command": command})).waits_for_engine())
 }
 
 impl Container {
     /// Returns the exit status.
     pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
-        let act_on = |target: &Target, action, state| act(client, &client.api.send(&target.request()?)?.body, action, state);
+        let act_on = |target: &Target, action, state| {
+            let container = client.api.send(&target.request()?)?.body;
+            perform(client, &container, action).and_then(|()| report(client, &container, state))
+        };
         match self {
             Self::List { cluster } => {
                 let request = Request::get(&[CONTAINERS])?.query("bay_ident", cluster.as_ref());
                 let containers = client.api.list(&request, CONTAINERS)?;
                 let rows = Vec::from_iter(containers.iter().map(row));
-                client.output.print(&containers, &render::list(&rows, &["name", "status", "image", "command", "ports", "uuid"]))
+                client.output.print(&containers, &render::list(&rows, &["name", "status", "image", "command", "ports", "problem", "uuid"]))
             }
             Self::Show(target) => client.show(&target.request()?),
-            Self::Run(create) => act(client, &create.send(client)?, "start", "started"),
-            Self::Create(create) => client.confirm("container", &Resolved::new(&create.send(client)?, 0)?, "created"),
+            Self::Run(run) => return run.run(client),
+            Self::Create(create) => {
+                client.confirm("container", &Resolved::new(&client.api.send(&create.request(client)?)?.body, 0)?, "created")
+            }
             Self::Start(target) => act_on(target, "start", "started"),
             Self::Stop(target) => act_on(target, "stop", "stopped"),
             Self::Restart(target) => act_on(target, "reboot", "restarted"),
             Self::Pause(target) => act_on(target, "pause", "paused"),
             Self::Unpause(target) => act_on(target, "unpause", "unpaused"),
             Self::Logs { target, logs } => logs.run(client, target.at(client, Method::GET, "logs")?),
-            Self::Exec { target, interaction, words } if interaction.is_requested() => {
-                return interaction.run(client, &client.resolve(&target.request()?)?.uuid, fields::command_line(words)?);
-            }
-            Self::Exec { target, words, .. } => {
-                let body = json!({"command": fields::command_line(words)?});
-                return client.execute(&target.at(client, Method::PUT, "execute")?.json(body));
-            }
+            Self::Exec { target, interaction, words } => return exec(client, target, interaction, words),
             Self::Delete(target) => client.delete("container", CONTAINERS, &target.request()?),
         }
         .map(|()| 0)
