@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { after, test } from 'node:test';
-import { button, confirm, launchBrowser, logIn, openConsole, region, statusIs, submit } from './browser.js';
+import { button, confirm, launchBrowser, logIn, openConsole, region, statusIs, submit, visit } from './browser.js';
 import { MARKUP, PATIENCE_MS, setting } from './members.js';
 
 /** @import { Page } from 'playwright-core' */
@@ -56,6 +56,14 @@ async function assertLayout(page) {
 }
 
 /**
+ * @param {import('playwright-core').Locator} output
+ * @param {string} text
+ */
+function colorOf(output, text) {
+  return output.getByText(text, { exact: true }).last().evaluate((span) => getComputedStyle(span).color);
+}
+
+/**
  * Types into the container's shell, with the keyboard alone.
  * @param {Page} page
  */
@@ -72,7 +80,9 @@ async function useTerminal(page) {
   await page.keyboard.press('Backspace');
   await run('é', '42é');
   await run('clear; echo "$TEXT" | tr -d " "', '<img');
-  assert.doesNotMatch(await screen.locator('span').last().innerText(), /42é/);
+  assert.doesNotMatch(await screen.innerText(), /42é/);
+  await run(String.raw`printf '\033[38;5;196m%s\033[38;2;1;2;3m%s\033[m\n' red rgb`, 'redrgb');
+  assert.deepEqual([await colorOf(screen, 'red'), await colorOf(screen, 'rgb')], ['rgb(255, 0, 0)', 'rgb(1, 2, 3)']);
   await run('stty size', (page.viewportSize()?.width ?? 0) < 500 ? /24 [34]\d\b/ : /24 1\d\d\b/);
   // One process prints and waits, because a signal between two commands can miss the second.
   await run(`awk 'BEGIN { print "waiting", 1 + 1; getline }'`, 'waiting 2');
@@ -85,6 +95,7 @@ async function useTerminal(page) {
   await screen.filter({ hasText: '- /tmp/file [Modified]' }).waitFor();
   await run(':wq', '~ #');
   await run('tr a-z A-Z </tmp/file', 'FROM VI');
+  await run('seq 100000', /99999\s100000/);
   await assertLayout(page);
   await page.keyboard.press('Shift+Tab');
   assert.equal(await page.locator('textarea:focus').count(), 0);
@@ -113,10 +124,11 @@ for (const width of [1280, 375]) {
     await button(page, 'Create template').click();
     await page.getByLabel('Engine and driver').selectOption({ label: 'swarm (local)' });
     await assertLayout(page);
-    await submit(page, { Labels: 'lines="a\\nb"', Name: 'first', Image: 'none' });
+    await submit(page, { Labels: 'lines="a\\nb"', 'Volume size (GB)': '20', Name: 'first', Image: 'none' });
     await button(page, 'Edit first').click();
     assert.equal(await page.getByLabel('Labels').inputValue(), 'lines="a\\nb"');
-    await submit(page, { Name: MARKUP });
+    assert.equal(await page.getByLabel('Volume size').inputValue(), '20');
+    await submit(page, { 'Volume size (GB)': '30', Name: MARKUP });
     await button(page, `Edit ${MARKUP}`).waitFor();
     await assertLayout(page);
 
@@ -128,21 +140,31 @@ for (const width of [1280, 375]) {
     // A Docker Engine has one node, whatever is requested.
     assert.deepEqual(await page.getByRole('main').getByRole('button').allTextContents(), ['Delete', 'Run container']);
     await button(page, 'Run container').click();
+    await submit(page, { Volumes: 'data', Name: 'hello', Image: setting('BUSYBOX') });
+    await page.getByRole('dialog').getByText('The volume “data” must have a form').waitFor();
+    await page.getByLabel('Volumes').fill('/data,size=1\nshared:/conf:ro');
     await submit(page, { Environment: `TEXT=${MARKUP}`, Name: 'hello', Image: setting('BUSYBOX'), Ports: '80', Command: 'sh -c \'trap exit TERM; echo "$TEXT"; httpd -h /etc; sleep 600 & wait\'' });
     await statusIs(page, 'Running');
     await region(page, 'Logs').getByText(MARKUP).waitFor();
-    const address = (await page.getByText(/^127.* → 80\/tcp$/).innerText()).split(' ')[0];
-    assert.match(await (await fetch(`http://${address}/passwd`)).text(), /^root:/);
+    const details = region(page, 'Details');
+    const address = await details.getByRole('link', { name: /^127/ }).getAttribute('href');
+    assert.match(await (await fetch(`${address}/passwd`)).text(), /^root:/);
+    for (const volume of ['/data,size=1', 'shared:/conf:ro']) await details.getByText(volume).waitFor();
+    assert.equal(await details.getByText(MARKUP).isVisible(), false);
+    await details.getByText('TEXT=').click();
+    await details.getByText(MARKUP).waitFor();
     await useTerminal(page);
     await submit(page, { Command: 'sh -c \'echo "ran $TEXT"; exit 3\'' });
     await page.getByRole('log').getByText(`ran ${MARKUP}\n[exit status 3]`).waitFor();
     await assertLayout(page);
     await button(page, 'Stop').click();
     await statusIs(page, 'Stopped');
-    assert.deepEqual(await page.getByRole('main').getByRole('button').allInnerTexts(), ['Start', 'Delete']);
+    assert.deepEqual(await page.getByRole('main').getByRole('button').allInnerTexts(), ['Start', 'Delete', 'Download']);
 
     await follow('Its cluster');
     await region(page, 'Containers').getByText('Stopped').waitFor();
+    await region(page, 'Events').getByRole('row', { name: /operation.ended.* hello/ }).first().waitFor();
+    await region(page, 'Events').getByRole('row', { name: /cluster.warning Warning/ }).first().waitFor();
     await assertLayout(page);
     await follow('Quotas');
     assert.equal(await page.getByRole('row', { name: 'Clusters' }).locator('[data-label="Used"]').textContent(), '1');
@@ -158,8 +180,48 @@ for (const width of [1280, 375]) {
     await button(page, 'Delete').click();
     await confirm(page, 'Delete');
     await region(page, 'Containers').getByText('No containers').waitFor();
+    await region(page, 'Operations').locator('summary', { hasText: 'Container stop' }).getByText('hello').waitFor();
     await button(page, 'Delete').click();
     await submit(page, { 'Type the cluster’s name to confirm': 'web' });
     await page.getByText('No such cluster').waitFor();
+  });
+
+  test(`an unhealthy container leads the first page, and its logs are searched and saved, at ${width} px`, async (t) => {
+    const { api, token } = await startServer(t);
+    const page = await openConsole(t, browser, api, width);
+    const [problems, logs] = [region(page, 'Problems'), region(page, 'Logs')];
+    await logIn(page, token);
+    await problems.getByText('None reported').waitFor();
+    await visit(page, '/clusters');
+    await button(page, 'Create cluster').click();
+    await page.getByLabel('Template').selectOption({ label: 'local-docker (swarm)' });
+    await submit(page, { Name: 'web' });
+    await button(page, 'Run container').click();
+    const Command = String.raw`sh -c 'trap exit TERM; printf "\033[32mINFO\033[0m up\n\033[2J\033[Hid "; cat /proc/sys/kernel/random/uuid; sleep 600 & wait'`;
+    await submit(page, { Name: 'sick', Image: setting('BUSYBOX'), Replicas: '2', 'Health check': 'sh -c "echo no database; exit 1"', Command });
+
+    await logs.getByText(/^INFO up\sid \S+$/).waitFor();
+    assert.equal(await colorOf(logs, 'INFO'), 'rgb(20, 108, 67)');
+    await logs.getByLabel('Search').fill('ID ');
+    await logs.getByText('1 of the last 2 lines').waitFor();
+    const first = await logs.locator('pre').innerText();
+    await logs.getByLabel('Replica').selectOption('2');
+    const second = await logs.getByText(/^id \S+$/).innerText();
+    assert.notEqual(second, first);
+    const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Download').click()]);
+    assert.deepEqual([download.suggestedFilename(), readFileSync(await download.path(), 'utf8')], ['sick-2.log', `\x1b[32mINFO\x1b[0m up\n\x1b[2J\x1b[H${second}\n`]);
+    await assertLayout(page);
+    await logs.getByLabel('Times').check();
+    await logs.getByText(/^\d{4}-\d\d-\d\dT\S+ id /).waitFor();
+
+    await visit(page, '/overview');
+    const box = await problems.getByRole('listitem').filter({ hasText: /no database.*What to do/s }).boundingBox();
+    assert.ok(box && box.y + box.height < 800, 'the cause and the remedy need no scrolling');
+    await assertLayout(page);
+    await problems.getByRole('link', { name: 'sick' }).click();
+    await page.getByRole('alert').getByText('no database').waitFor();
+    await page.getByRole('link', { name: 'Its cluster' }).click();
+    await region(page, 'Containers').getByRole('row', { name: 'no database' }).locator('.badge.warn', { hasText: 'Unhealthy' }).waitFor();
+    await assertLayout(page);
   });
 }

@@ -50,6 +50,13 @@ test('a token logs in, survives a reload, and is forgotten at logout', async (t)
   assert.equal(await page.evaluate(() => sessionStorage.length + localStorage.length), 0);
 });
 
+test('the member serves the pinned xterm.js unchanged, with its license', async () => {
+  for (const [served, original] of [['xterm.mjs', 'lib/xterm.mjs'], ['xterm-LICENSE.txt', 'LICENSE']]) {
+    const text = await (await fetch(`${group.member(1).url}/console/assets/${served}`)).text();
+    assert.ok(text === await readFile(new URL(`node_modules/@xterm/xterm/${original}`, import.meta.url), 'utf8'), `${served} differs`);
+  }
+});
+
 test('a cluster is created, resized and deleted', async (t) => {
   const page = await loggedIn(t, 'blue-token', 3);
   await fillCreateDialog(page, '1st');
@@ -144,10 +151,38 @@ test('a failed creation shows its reason and is retried', async (t) => {
   await statusIs(page, 'Create failed');
   assert.deepEqual(await page.getByRole('main').getByRole('button').allTextContents(), ['Retry', 'Delete']);
   await page.getByRole('alert').getByText((await group.call('blue-token', 'GET', `/v1/clusters/${uuid}`)).status_reason).waitFor();
+  await region(page, 'Events').getByText('Failure', { exact: true }).first().waitFor();
+  await visit(page, '/clusters');
+  await region(page, 'Problems').getByRole('listitem').filter({ hasText: /Create failed.*retry the operation/s }).getByRole('link', { name: 'blue-retried' }).click();
   await group.request({ 'fail-stacks': false });
   await button(page, 'Retry').click();
   await confirm(page, 'Retry');
   await statusIs(page, 'Create complete');
+});
+
+test('the first page names nodes that are not ready, and never takes a partial read for no problems', async (t) => {
+  const page = await loggedIn(t, 'blue-token');
+  const problems = region(page, 'Problems');
+  const [model] = (await group.call('blue-token', 'GET', '/v1/clusters/detail')).clusters;
+  /** @type {(response: {json?: unknown, status?: number}, ...texts: string[]) => Promise<void>} */
+  const expectFor = async (response, ...texts) => {
+    await page.route('**/v1/clusters/detail?*limit=201', (route) => route.fulfill(response));
+    await page.reload();
+    for (const text of texts) await problems.getByText(text).waitFor();
+    assert.equal(await problems.getByText('None reported').count(), Number(texts.includes('None reported')));
+  };
+  /** @type {(health_status: string, health_status_reason: Record<string, string>) => {json: unknown}} */
+  const health = (health_status, health_status_reason) => ({ json: { clusters: [{ ...model, health_status, health_status_reason }] } });
+  await expectFor(health('UNHEALTHY', { api: 'ok', 'fine.Ready': 'True', [`${MARKUP}.Ready`]: 'False' }), `1 node not ready: ${MARKUP}`, 'Reboot or replace');
+  await expectFor(health('UNKNOWN', { api: 'connection refused' }), 'api: connection refused', 'masters are running');
+  await expectFor({ json: { clusters: [model], next: 'more' } }, 'Not fully checked', 'Only the newest');
+  await expectFor({ status: 403, json: {} }, 'clusters could not be read');
+  await expectFor(health('HEALTHY', { api: 'ok', 'warning.placement': 'shared' }), 'None reported');
+
+  // Without a reload, so that the earlier verdict has to be withdrawn.
+  await page.route('**/v1/containers?*', (route) => route.abort());
+  await problems.getByText('containers with a problem could not be read').waitFor();
+  assert.equal(await problems.getByText('None reported').count(), 0);
 });
 
 test('a Kubernetes cluster’s kubeconfig is downloaded', async (t) => {
@@ -165,7 +200,7 @@ test('a Kubernetes cluster’s kubeconfig is downloaded', async (t) => {
 
   const page = await openConsole(t, browser, single.member(1).url);
   await logIn(page, 'green-token');
-  await page.getByRole('link', { name: 'kube' }).click();
+  await page.getByRole('table').getByRole('link', { name: 'kube' }).click();
   const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Download kubeconfig').click()]);
   assert.equal(download.suggestedFilename(), 'kube.kubeconfig');
   const config = JSON.parse(await readFile(await download.path(), 'utf8'));
@@ -289,6 +324,8 @@ test('a lost quorum and a lost member are shown, and the pages recover', async (
   const page = await loggedIn(t, 'operator-token');
   await Promise.all([2, 3].map((number) => group.request({ kill: number })));
   await region(page, 'Quorum').getByText('No quorum').waitFor();
+  await page.getByText('2 members down: member-2, member-3').waitFor();
+  await region(page, 'Problems').getByText('Not fully checked').waitFor();
   await visit(page, '/clusters');
   await page.getByRole('alert').getByText('This member has no quorum').waitFor();
   await page.getByRole('link', { name: 'blue-once' }).waitFor();

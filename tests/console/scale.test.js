@@ -64,7 +64,8 @@ test('the list loads one page at a time, and keeps its state in the address', as
   const [marker] = (await group.call('blue-token', 'GET', `/v1/clusters?name=${nameOf(CLUSTERS - 21)}`)).clusters;
   await expectPage(t, page, 'the last page', () => visit(page, `/clusters?sort=name&after=${marker.uuid}`), { first: CLUSTERS - 20, length: 20 });
   assert.equal(await page.getByRole('link', { name: 'Next' }).getAttribute('aria-disabled'), 'true');
-  assert.deepEqual([...new Set(limits)], [String(PAGE_SIZE + 1)]);
+  await region(page, 'Problems').getByText('Only the newest 200 clusters were read').waitFor();
+  assert.deepEqual(new Set(limits), new Set([String(PAGE_SIZE + 1), '201']));
 });
 
 test('the ownership map draws buckets from a small response', async (t) => {

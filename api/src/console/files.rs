@@ -35,23 +35,29 @@ const ASSETS: &[(&str, &str)] = embed![
     "containers.js",
     "dialog.js",
     "dom.js",
+    "emulator.js",
     "format.js",
     "icon.svg",
     "inputs.js",
     "live.js",
     "login.js",
+    "logs.js",
     "main.js",
     "node-groups.js",
     "overview.js",
     "ownership-map.js",
     "plan.js",
+    "problems.js",
     "quotas.js",
-    "screen.js",
     "snapshots.js",
     "templates.js",
     "terminal.js",
     "widgets.js",
 ];
+
+/// Unchanged files of the npm package `@xterm/xterm`, at the version in `tests/console/package.json`.
+const VENDORED: &[(&str, &str)] =
+    &[("xterm.mjs", include_str!("vendor/xterm.mjs")), ("xterm-LICENSE.txt", include_str!("vendor/xterm-LICENSE.txt"))];
 
 /// `GET /console`
 pub(crate) async fn page(call: &Call<'_>) -> Result<Reply<Raw<File>>, Error> {
@@ -64,10 +70,11 @@ pub(crate) async fn page(call: &Call<'_>) -> Result<Reply<Raw<File>>, Error> {
 /// `GET /console/assets/{file}`
 pub(crate) async fn asset(call: &Call<'_>) -> Result<Reply<Raw<File>>, Error> {
     require_enabled(call)?;
-    let (name, text) = ASSETS.iter().find(|(name, _)| *name == call.param(0)).ok_or_else(Error::path)?;
+    let (name, text) = ASSETS.iter().chain(VENDORED).find(|(name, _)| *name == call.param(0)).ok_or_else(Error::path)?;
     let content_type = match name.rsplit('.').next() {
         Some("css") => "text/css; charset=utf-8",
         Some("svg") => "image/svg+xml",
+        Some("txt") => "text/plain; charset=utf-8",
         _ => "text/javascript; charset=utf-8",
     };
     Ok(reply(content_type, Body::from(*text)))

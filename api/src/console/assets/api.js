@@ -12,10 +12,13 @@
  * @typedef {{uuid: string, name: string | null, address: string | null, nodegroup: string | null, role: string, ready: boolean}} ClusterNode
  * @typedef {{uuid: string, name: string | null, image: string, command: string | null, status: string, memory: string | null,
  *   environment: Record<string, string> | null, created_at: string, status_reason?: string, exit_code?: number, health?: string,
- *   replicas?: number, running_replicas?: number, restart_policy?: string,
+ *   replicas?: number, running_replicas?: number, restart_policy?: string, state?: string, problem?: Problem,
+ *   volumes?: {mount_path: string, name: string | null, size: number | null, read_only: boolean}[],
  *   ports?: {container_port: number, host_port: number, protocol: string, addresses: string[]}[]}} Container
+ * @typedef {{cause: string, remedy: string}} Problem
  * @typedef {{uuid: string, name: string, coe: string, image_id: string, public: boolean, project_id: string, labels: Record<string, string>} &
- *   Record<'driver' | 'flavor_id' | 'master_flavor_id' | 'keypair_id' | 'external_network_id', string | null>} Template
+ *   Record<'driver' | 'flavor_id' | 'master_flavor_id' | 'keypair_id' | 'external_network_id', string | null> &
+ *   {docker_volume_size: number | null}} Template
  * @typedef {{uuid: string, name: string, role: string, node_count: number, min_node_count: number, max_node_count: number | null,
  *   flavor_id: string | null, status: string, is_default: boolean}} NodeGroup
  * @typedef {{member: number, name: string, role: string, leader: boolean, up: boolean, draining: boolean, zone: string, api_address: string,

@@ -6,7 +6,7 @@ import { h, patch } from './dom.js';
 import { errorText } from './format.js';
 import { given, labelsField, parsePairs, patchOf, textField } from './inputs.js';
 import { openPlanDialog } from './plan.js';
-import { clusterHref, field } from './widgets.js';
+import { clusterHref, download, field } from './widgets.js';
 
 /** @import { Cluster, Features, Session, Template } from './api.js' */
 
@@ -111,10 +111,7 @@ export function openDeleteDialog(cluster) {
  */
 async function downloadKubeconfig(cluster, role) {
   const config = await request('GET', `v1/clusters/${cluster.uuid}/kubeconfig?${new URLSearchParams(given({ role }))}`);
-  const href = URL.createObjectURL(new Blob([JSON.stringify(config, null, 2)], { type: 'application/octet-stream' }));
-  h('a', { href, download: `${cluster.name || cluster.uuid}.kubeconfig` }).click();
-  // Some browsers start the download after this task has ended.
-  setTimeout(() => URL.revokeObjectURL(href), 10_000);
+  download(`${cluster.name || cluster.uuid}.kubeconfig`, JSON.stringify(config, null, 2));
 }
 
 /**

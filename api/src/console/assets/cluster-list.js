@@ -3,6 +3,7 @@
 import { openCreateDialog } from './cluster-actions.js';
 import { h } from './dom.js';
 import { keepFresh } from './live.js';
+import { problemCard } from './problems.js';
 import { clusterHref, emptyState, relativeTime, statusBadge, table } from './widgets.js';
 
 /** @import { Cluster, Reader, Session } from './api.js' */
@@ -136,8 +137,10 @@ export function clusterList(session, signal) {
   const create = session.allowed['cluster:create'] && h('button', { class: 'primary', onclick: openCreateDialog }, 'Create cluster');
   const scope = session.all_projects ? 'All projects' : `Project ${session.project_name || session.project_id}`;
   const heading = h('div', {}, h('h1', {}, 'Clusters'), h('p', { class: 'muted' }, scope));
+  // This is the first page of those who have no overview.
+  const problems = session.operator ? [] : [problemCard(session, signal)];
   return {
-    content: [h('div', { class: 'heading' }, heading, h('div', { class: 'buttons' }, name, status, create)), results],
+    content: [...problems, h('div', { class: 'heading' }, heading, h('div', { class: 'buttons' }, name, status, create)), results],
     setQuery(wanted) {
       [name.value, status.value] = [wanted.get('name') ?? '', wanted.get('status') ?? ''];
       load(wanted);

@@ -8,17 +8,19 @@ import { h } from './dom.js';
 import { dateTime, duration, words } from './format.js';
 import { keepFresh } from './live.js';
 import { groupCard, openResizeDialog, resizable } from './node-groups.js';
+import { clusterProblem } from './problems.js';
 import { snapshotCard } from './snapshots.js';
-import { badge, button, chips, detailCard, emptyState, listCard, notice, relativeTime, statusBadge, table } from './widgets.js';
+import { addressLink, badge, button, chips, detailCard, emptyState, listCard, notice, problemNotice, relativeTime, statusBadge, table } from './widgets.js';
 
 /** @import { Cluster, ClusterNode, Container, Features, NodeGroup, Reader, Session, Template } from './api.js' */
 /** @import { Snapshot } from './snapshots.js' */
 /**
  * @typedef {{name: string, outcome: string, attempts: number, reason: string | null, begun_ms: number, ended_ms: number | null}} Step
  * @typedef {{operation: string, kind: string, state: string, reason: string | null, stuck: string | null, container: string | null,
- *   workload: string | null, accepted_ms: number, ended_ms: number | null, request_id: string, steps: Step[],
+ *   workload: string | null, nodegroup: string | null, accepted_ms: number, ended_ms: number | null, request_id: string, steps: Step[],
  *   roll: {paused: boolean, done: number, batch: string[], waiting: string[]} | null}} Operation
- * @typedef {{id: string, time: string, type: string, detail: string, reason: string | null}} ClusterEvent
+ * @typedef {{id: string, time: string, type: string, detail: string, reason: string | null, object: string, object_id: string, name: string,
+ *   operation: string | null, outcome: string | null}} ClusterEvent
  */
 
 const NODES_MAX = 500;
@@ -116,7 +118,7 @@ function details({ cluster, features, template }) {
     ['Template', template?.name ?? cluster.cluster_template_id],
     ['Engine', [features.coe, cluster.coe_version].filter(Boolean).join(' ')],
     ['Driver', features.driver],
-    ['API address', cluster.api_address && h('code', {}, cluster.api_address)],
+    ['API address', cluster.api_address && h('code', {}, addressLink(cluster.api_address))],
     ['Created', dateTime(cluster.created_at)],
     ['ID', h('code', {}, cluster.uuid)],
     ['Project', h('code', {}, cluster.project_id)],
@@ -136,11 +138,27 @@ function nodeTable(nodes) {
   ]);
 }
 
-/** @param {Operation} operation */
-function operationRow({ operation, kind, state, reason, stuck, accepted_ms, ended_ms, request_id, steps }) {
+/**
+ * Returns the name of what each operation acts on, by the operation's ID. Only the events still have the name of a deleted object.
+ * @param {ClusterData} data
+ */
+function operationSubjects({ operations = [], containers = [], groups = [], events }) {
+  const names = new Map(events?.latest.map((event) => [event.object_id, event.name]));
+  for (const { uuid, name } of [...containers, ...groups]) names.set(uuid, name ?? '');
+  return new Map(operations.map(({ operation, container, workload, nodegroup, roll }) => {
+    const id = container ?? workload ?? nodegroup;
+    return [operation, [id && (names.get(id) || id), roll?.batch.join(', ')].filter(Boolean).join(': ')];
+  }));
+}
+
+/**
+ * @param {Operation} operation
+ * @param {string} [subject]
+ */
+function operationRow({ operation, kind, state, reason, stuck, accepted_ms, ended_ms, request_id, steps }, subject) {
   const timing = h('span', { class: 'muted' }, relativeTime(accepted_ms), ended_ms !== null && ` · took ${duration(ended_ms - accepted_ms)}`);
   return h('details', { class: 'operation', 'data-key': operation },
-    h('summary', {}, h('b', {}, words(kind)), statusBadge(state), stuck !== null && badge('warn', 'Stuck'), timing),
+    h('summary', {}, h('b', {}, words(kind)), subject && h('code', { class: 'chip name' }, subject), statusBadge(state), stuck !== null && badge('warn', 'Stuck'), timing),
     [stuck, reason].map((text) => text !== null && h('p', {}, text)),
     steps.length > 0 && table([...steps.entries()], ([position]) => position, [
       ['Step', ([, step]) => [h('code', {}, step.name), step.reason !== null && h('p', { class: 'muted' }, step.reason)]],
@@ -151,11 +169,23 @@ function operationRow({ operation, kind, state, reason, stuck, accepted_ms, ende
     request_id !== '' && h('p', { class: 'muted' }, 'Request ', h('code', {}, request_id)));
 }
 
-/** @param {ClusterEvent[]} events */
-function eventTable(events) {
+/** @param {ClusterEvent} event */
+function severityBadge({ type, outcome, detail, reason }) {
+  if (outcome === 'failure' || detail === 'Error') return badge('bad', 'Failure');
+  // An observation has a reason only if something is wrong.
+  const isWarning = /\.(warning|expiring|stuck)$/.test(type) || (type.endsWith('.observed') && (Boolean(reason) || detail === 'not ready'));
+  return isWarning && badge('warn', 'Warning');
+}
+
+/**
+ * @param {ClusterEvent[]} events
+ * @param {Map<string, string>} subjects by operation
+ */
+function eventTable(events, subjects) {
   return table(events.toReversed(), (event) => event.id, [
     ['Time', (event) => h('time', {}, dateTime(event.time))],
-    ['Event', (event) => h('code', { class: 'term' }, event.type)],
+    ['Event', (event) => h('div', { class: 'subject event' }, h('code', { class: 'term' }, event.type), severityBadge(event))],
+    ['Object', ({ object, operation, name }) => (object === 'operation' && subjects.get(operation ?? '')) || name || null],
     ['Detail', ({ detail, reason }) => (reason && !detail.includes(reason) ? `${detail}: ${reason}` : detail)],
   ]);
 }
@@ -168,19 +198,21 @@ function view(data, { allowed, project_id }) {
   const { cluster, features, nodes, operations, events } = data;
   // As in Magnum, even an administrator resizes only the clusters of its own project. The same holds for their parts.
   const inProject = cluster.project_id === project_id ? allowed : {};
-  const problem = !cluster.status.endsWith('COMPLETE') && cluster.status_reason;
+  const [problem, subjects] = [clusterProblem(cluster), operationSubjects(data)];
+  const progress = cluster.status.endsWith('IN_PROGRESS') && cluster.status_reason;
   const eventRemark = events?.complete === false ? 'Still reading newer events' : events?.latest.length === EVENTS_MAX && `The latest ${EVENTS_MAX}`;
   return [
     heading(data, allowed, inProject),
-    h('div', { class: 'problem' }, problem ? notice(cluster.status.endsWith('FAILED') ? 'bad' : 'warn', problem) : null),
+    h('div', { class: 'problem stack' }, problem && problemNotice(problem), progress ? notice('warn', progress) : null),
     details(data),
     features.coe !== 'kubernetes' && containerCard(data, inProject),
     features.has_own_nodes && groupCard({ ...data, nodes: nodes?.length === NODES_MAX ? undefined : nodes }, inProject),
     features.has_snapshots && snapshotCard(data, inProject),
     h('div', { class: 'columns' },
       listCard('Nodes', nodes, nodes?.length === NODES_MAX && `The first ${NODES_MAX}`, nodeTable),
-      listCard('Operations', operations, operations?.length === OPERATIONS_MAX && `The latest ${OPERATIONS_MAX}`, (all) => all.map(operationRow))),
-    listCard('Events', events?.latest, eventRemark, eventTable),
+      listCard('Operations', operations, operations?.length === OPERATIONS_MAX && `The latest ${OPERATIONS_MAX}`, (all) =>
+        h('div', { class: 'scroll' }, all.map((operation) => operationRow(operation, subjects.get(operation.operation)))))),
+    listCard('Events', events?.latest, eventRemark, (all) => eventTable(all, subjects)),
   ];
 }
 

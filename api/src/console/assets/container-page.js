@@ -1,22 +1,21 @@
 // One container: its details and actions, its logs, a terminal, and a form that runs single commands.
 
-import { ENGINE_TIMEOUT_MS, createWriter, request } from './api.js';
+import { ApiError, ENGINE_TIMEOUT_MS, createWriter, request } from './api.js';
 import { readContainer } from './classic.js';
-import { portList } from './containers.js';
+import { portList, stateBadge } from './containers.js';
 import { accepted, openConfirmDialog, requestForm } from './dialog.js';
 import { h } from './dom.js';
-import { dateTime, errorText } from './format.js';
+import { dateTime } from './format.js';
 import { textField } from './inputs.js';
 import { keepFresh } from './live.js';
+import { logCard, outputBox, outputLines } from './logs.js';
 import { terminalCard } from './terminal.js';
-import { button, card, chips, clusterHref, detailCard, emptyState, statusBadge, toast } from './widgets.js';
+import { button, card, clusterHref, detailCard, emptyState, problemNotice, toast } from './widgets.js';
 
 /** @import { Features, Reader, Session } from './api.js' */
-/** @typedef {{container: ReturnType<typeof readContainer>, features: Features | null, logs: {output?: string, problem?: string} | null}} ContainerData */
+/** @typedef {{container: ReturnType<typeof readContainer>, features: Features | null}} ContainerData */
 
 const LOG_POLL_MS = 3000;
-const LOG_LINES = 500;
-const OUTPUT_MAX = 100_000;
 const COMMANDS_MAX = 50;
 
 /** @type {[label: string, action: string, statuses: string[]][]} */
@@ -31,26 +30,24 @@ const ACTIONS = [
 /**
  * @param {Reader} reader
  * @param {string} uuid
- * @param {Session['allowed']} allowed
  * @param {Features | null} known those of an earlier load; only the COE is used, which never changes
  * @returns {Promise<ContainerData>}
  */
-async function load(reader, uuid, allowed, known) {
+async function load(reader, uuid, known) {
   const container = readContainer(await reader.get(`v1/containers/${uuid}`));
   /** @type {Features | null} */
   const features = known ?? await reader.getIfAllowed(`console/clusters/${container.cluster}`);
-  // Not through the reader: an unreachable engine says nothing about the quorum, and must not hide the rest of the page.
-  const logs = () => request('GET', `v1/containers/${uuid}/logs?tail=${LOG_LINES}`, { signal: reader.signal }).catch((error) => ({ problem: errorText(error) }));
-  return { container, features, logs: allowed['container:logs'] && features?.coe !== 'mesos' ? await logs() : null };
+  return { container, features };
 }
 
 /**
- * Shows the end of a program's output, and stays at its end until the user scrolls up.
- * @param {string} label
- * @param {string} text
+ * Every value is masked, because a name does not tell whether it is a secret.
+ * @param {Record<string, string> | null} environment
  */
-function outputBox(label, text) {
-  return h('div', { class: 'output', role: 'group', 'aria-label': label, tabindex: 0 }, h('pre', {}, text.length > OUTPUT_MAX ? `…${text.slice(-OUTPUT_MAX)}` : text));
+function maskedVariables(environment) {
+  return Object.entries(environment ?? {}).map(([name, value]) => h('details', { class: 'masked', 'data-key': name },
+    h('summary', { title: 'Show or hide the value' }, h('code', {}, `${name}=`, h('span', { 'aria-hidden': 'true' }, '••••••'))),
+    h('code', { class: 'chip' }, value)));
 }
 
 /**
@@ -58,7 +55,7 @@ function outputBox(label, text) {
  * @param {Session['allowed']} allowed
  * @param {ReturnType<typeof createWriter>} write
  */
-function view({ container, features, logs }, allowed, write) {
+function view({ container, features }, allowed, write) {
   const [path, name] = [`v1/containers/${container.uuid}`, container.name || container.uuid];
   const possible = ACTIONS.filter(([, action, statuses]) =>
     allowed[`container:${action}`] && statuses.includes(container.status) && (action !== 'pause' || features?.coe === 'swarm'));
@@ -75,10 +72,11 @@ function view({ container, features, logs }, allowed, write) {
   return [
     h('a', { class: 'back', href: clusterHref(container.cluster) }, 'Its cluster'),
     h('div', { class: 'heading' },
-      h('div', { class: 'title' }, h('h1', {}, name), statusBadge(container.status)),
+      h('div', { class: 'title' }, h('h1', {}, name), stateBadge(container)),
       h('div', { class: 'buttons' },
         possible.map(([label, action]) => button(label, () => act(label, action))),
         allowed['container:delete'] && button('Delete', remove, { style: 'caution' }))),
+    h('div', { class: 'problem' }, container.problem && problemNotice(container.problem)),
     detailCard([
       ['Image', h('code', {}, container.image)],
       ['Command', container.command && h('code', {}, container.command)],
@@ -88,12 +86,13 @@ function view({ container, features, logs }, allowed, write) {
       ['Health', container.health],
       ['Replicas', container.replicas && `${container.running_replicas} of ${container.replicas} running`],
       ['Ports', container.ports && portList(container)],
+      ['Volumes', container.volumes?.map(({ name, mount_path, size, read_only }) =>
+        h('code', { class: 'chip' }, [name, mount_path, read_only && 'ro'].filter(Boolean).join(':'), size && `,size=${size}`))],
       ['Restart policy', container.restart_policy],
       ['Created', dateTime(container.created_at)],
       ['ID', h('code', {}, container.uuid)],
-      ['Environment', chips(container.environment)],
+      ['Environment', maskedVariables(container.environment)],
     ]),
-    logs && card('Logs', null, logs.output ? outputBox('Output', logs.output) : h('p', { class: 'none' }, logs.problem ?? 'No output yet.')),
   ];
 }
 
@@ -104,7 +103,7 @@ function commandCard(uuid) {
   const form = requestForm([input], [h('button', { class: 'primary' }, 'Run')], async ({ command = '' }) => {
     const { output, exit_code } = await request('PUT', `v1/containers/${uuid}/execute`, { body: { command }, timeoutMs: ENGINE_TIMEOUT_MS });
     const status = exit_code === 0 ? '' : `\n[exit status ${exit_code ?? 'unknown'}]`;
-    history.append(outputBox(`Output of ${command}`, `$ ${command}\n${output.trimEnd()}${status}`));
+    history.append(outputBox(`Output of ${command}`, await outputLines(`$ ${command}\n${output.trimEnd()}${status}`)));
     if (history.childElementCount > COMMANDS_MAX) history.firstElementChild?.remove();
     form.reset();
     form.scrollIntoView({ block: 'nearest' });
@@ -121,14 +120,18 @@ function commandCard(uuid) {
 export function containerPage(uuid, { allowed }, signal) {
   const [content, commands, write] = [h('div', { class: 'stack' }), commandCard(uuid), createWriter(ENGINE_TIMEOUT_MS)];
   // Outside the refreshed content, which would lose the user's input.
-  const terminal = terminalCard(uuid, signal);
+  const [logs, terminal] = [logCard(uuid, signal), terminalCard(uuid, signal)];
   terminal.hidden = commands.hidden = true;
   /** @type {Features | null} */
   let features = null;
   void keepFresh(content, signal, {
     async load(reader) {
-      const data = await load(reader, uuid, allowed, features);
+      const data = await load(reader, uuid, features).catch((error) => {
+        if (error instanceof ApiError && [403, 404].includes(error.status)) logs.refresh(null);
+        throw error;
+      });
       features = data.features;
+      logs.refresh(allowed['container:logs'] && features?.coe !== 'mesos' ? data.container : null);
       terminal.hidden = commands.hidden = !(allowed['container:execute'] && data.container.status === 'Running' && data.features?.coe !== 'mesos');
       document.title = `${data.container.name} · Jeroboam`;
       return data;
@@ -138,5 +141,5 @@ export function containerPage(uuid, { allowed }, signal) {
     intervalMs: LOG_POLL_MS,
     missing: emptyState('No such container', 'It has been deleted, or it belongs to another project.'),
   });
-  return { content: [content, terminal, commands] };
+  return { content: [content, logs.element, terminal, commands] };
 }

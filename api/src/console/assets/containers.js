@@ -6,24 +6,44 @@ import { accepted, openDialog } from './dialog.js';
 import { h } from './dom.js';
 import { errorText } from './format.js';
 import { given, pairsField, parsePairs, textField } from './inputs.js';
-import { button, field, listCard, statusBadge, table, toast } from './widgets.js';
+import { addressLink, button, field, listCard, statusBadge, table, toast } from './widgets.js';
 
 /** @import { Cluster, Container, Features, Session } from './api.js' */
 
 export const CONTAINERS_MAX = 200;
 
 /** @param {string} uuid */
-function containerHref(uuid) {
+export function containerHref(uuid) {
   return `#/containers/${encodeURIComponent(uuid)}`;
 }
 
 /**
- * Shows the addresses at which a container's ports are published. They are text, because the protocol behind them is unknown.
+ * A member of an earlier version reports no state.
+ * @param {Container} container
+ */
+export function stateBadge({ state, status }) {
+  return statusBadge(state ?? status);
+}
+
+/**
+ * Shows the addresses at which a container's ports are published. The protocol above TCP is unknown, so the links guess it from the port.
  * @param {Container} container
  */
 export function portList({ ports = [] }) {
-  return h('div', {}, ports.flatMap(({ container_port, host_port, protocol, addresses }) =>
-    (addresses.length > 0 ? addresses : [host_port]).map((address) => h('code', { class: 'chip' }, `${address} → ${container_port}/${protocol}`))));
+  return h('div', {}, ports.flatMap(({ container_port, host_port, protocol, addresses }) => {
+    const scheme = [443, 8443].includes(container_port) ? 'https' : 'http';
+    const places = addresses.map((address) => (protocol === 'tcp' ? addressLink(`${scheme}://${address}`, address) : address));
+    return (places.length > 0 ? places : [host_port]).map((place) => h('code', { class: 'chip' }, place, ` → ${container_port}/${protocol}`));
+  }));
+}
+
+/** @param {string} text */
+function parseVolumes(text) {
+  return text.split('\n').map((line) => line.trim()).filter(Boolean).map((line) => {
+    const [, name, mount_path, readOnly, size] = /^(?:([^:/]+):)?(\/[^:,]*)(:ro)?(?:,size=(\d+))?$/.exec(line) ?? [];
+    if (!mount_path) throw new Error(`The volume “${line}” must have a form such as /data or /data,size=5 or shared:/conf:ro`);
+    return { name, mount_path, size, read_only: Boolean(readOnly) };
+  });
 }
 
 /** @param {string} text */
@@ -39,6 +59,8 @@ function servingFields() {
   const policies = [['no', 'Never'], ['on-failure', 'After a failure'], ['always', 'Always']];
   return [
     textField('Ports', 'ports', {}, 'Optional. Such as 80, 30080:80 or 53/udp. Without a host port, a free one is assigned.'),
+    field('Volumes', h('textarea', { name: 'volumes', rows: 2, spellcheck: 'false', autocapitalize: 'none' }),
+      'Optional. One per line, such as /data or /data,size=5 (in GB) or shared:/conf:ro. Only a named volume outlives the container.'),
     field('Restart', h('select', { name: 'restart_policy' }, policies.map(([value, label]) => h('option', { value }, label)))),
     textField('Replicas', 'replicas', { type: 'number', min: 1, max: 32, placeholder: 1 }),
     textField('Health check', 'check', {}, 'Optional. A program with arguments that exits with 0 while the container is healthy.'),
@@ -64,9 +86,9 @@ function openRunDialog(cluster, features) {
       pairsField('Environment', 'environment', 'Optional. One key=value per line.'),
       ...(features.coe === 'mesos' ? [] : servingFields()),
     ],
-    async submit({ environment, ports = '', check = '', username = '', password = '', ...values }) {
+    async submit({ environment, ports = '', volumes = '', check = '', username = '', password = '', ...values }) {
       const { uuid } = await write('POST', 'v1/containers', {
-        ...given(values), ...inCluster(cluster.uuid), environment: parsePairs(environment), ports: parsePorts(ports),
+        ...given(values), ...inCluster(cluster.uuid), environment: parsePairs(environment), ports: parsePorts(ports), volumes: parseVolumes(volumes),
         ...(check.trim() && { health_check: { command: check } }),
         ...((username || password) && { registry: { username: username.trim(), password } }),
       });
@@ -84,9 +106,9 @@ function openRunDialog(cluster, features) {
 export function containerCard({ cluster, features, containers }, allowed) {
   const canRun = allowed['container:create'] && allowed['container:start'] && features.can_run_containers;
   return listCard('Containers', containers, canRun && button('Run container', () => openRunDialog(cluster, features)), (all) => [
-    table(all, (container) => container.uuid, [
+    table(all.toSorted((a, b) => Number(!a.problem) - Number(!b.problem)), (container) => container.uuid, [
       ['Name', ({ uuid, name }) => h('a', { class: 'name', href: containerHref(uuid) }, name || uuid)],
-      ['Status', (container) => statusBadge(container.status)],
+      ['State', (container) => [stateBadge(container), container.problem && h('p', { class: 'cause' }, container.problem.cause)]],
       ['Image', (container) => h('code', {}, container.image)],
       ['Command', (container) => container.command && h('code', {}, container.command)],
       ['Ports', (container) => container.ports && portList(container)],

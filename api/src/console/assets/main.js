@@ -67,7 +67,7 @@ function createPage(path, session, signal) {
   if (path === '/templates') return templateList(session, signal);
   if (path === '/quotas') return quotaPage(session, signal);
   if (path === '/clusters') return clusterList(session, signal);
-  if (path === '/overview' && session.operator) return overview(signal);
+  if (path === '/overview' && session.operator) return overview(session, signal);
   return { content: [emptyState('No such page', h('a', { href: '#/clusters' }, 'Go to the clusters'))] };
 }
 

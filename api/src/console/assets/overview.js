@@ -1,12 +1,13 @@
-// The operator's page: quorum, members and ownership. It reads the member's own state, because it is needed most without a quorum.
+// The operator's page: problems, then quorum, members and ownership. Those are the member's own state, because they are needed most without a quorum.
 
 import { h } from './dom.js';
 import { count, words } from './format.js';
 import { keepFresh } from './live.js';
 import { OwnershipMap } from './ownership-map.js';
+import { problemCard } from './problems.js';
 import { badge, card, notice, relativeTime, table } from './widgets.js';
 
-/** @import { Member } from './api.js' */
+/** @import { Member, Session } from './api.js' */
 /** @import { Summary } from './ownership-map.js' */
 /** @import { Tone } from './widgets.js' */
 /** @typedef {{member: number, name: string, leader: number | null, term: number, applied: number, voters: number[], cluster_version: number,
@@ -57,10 +58,12 @@ function view({ status, members, summary }, map) {
   const clusters = (condition) => summary.counts.reduce((sum, row) => sum + (row.condition === condition ? row.clusters : 0), 0);
   const [failed, running] = [clusters('failed'), clusters('in_progress')];
   const leader = tone === 'bad' ? undefined : members.find((member) => member.member === status.leader);
+  const down = members.filter((member) => !member.up).map((member) => member.name);
   const failures = h('a', { href: '#/clusters?status=failed' }, badge('bad', `${failed.toLocaleString('en')} failed`));
   return [
-    h('div', { class: 'problem' },
+    h('div', { class: 'problem stack' },
       tone === 'bad' && notice('bad', `${text}: ${status.name} cannot accept changes, and its data may be outdated.`),
+      down.length > 0 && notice('warn', `${count(down.length, 'member')} down: ${down.join(', ')}. Check the service and its network.`),
       ...status.alarms.map((alarm) => notice('bad', `Alarm: ${alarm}.`))),
     h('div', { class: 'tiles' },
       tile('Quorum', `${up} of ${count(status.voters.length, 'voter')}`, badge(tone, text)),
@@ -83,10 +86,11 @@ function view({ status, members, summary }, map) {
 }
 
 /**
+ * @param {Session} session
  * @param {AbortSignal} signal
  * @returns {import('./main.js').Page}
  */
-export function overview(signal) {
+export function overview(session, signal) {
   const content = h('div', { class: 'stack' });
   const map = new OwnershipMap(content, signal);
   /** @type {{summary: Summary, at: number} | undefined} */
@@ -108,5 +112,5 @@ export function overview(signal) {
     intervalMs: MEMBERS_INTERVAL_MS,
     animate: (draw) => map.animate(draw),
   });
-  return { content: [h('h1', {}, 'Overview'), content] };
+  return { content: [h('h1', {}, 'Overview'), problemCard(session, signal), content] };
 }

@@ -17,6 +17,8 @@ function nodeFields(template) {
     textField('Image', 'image_id', { required: true, value: template?.image_id }, 'The nodes’ image. Any text does for a driver that creates no nodes.'),
     h('div', { class: 'pair' }, textField('Worker flavor', 'flavor_id', { value: template?.flavor_id }), textField('Master flavor', 'master_flavor_id', { value: template?.master_flavor_id })),
     h('div', { class: 'pair' }, textField('Key pair', 'keypair_id', { value: template?.keypair_id }), textField('External network', 'external_network_id', { value: template?.external_network_id })),
+    textField('Volume size (GB)', 'docker_volume_size', { type: 'number', min: 1, value: template?.docker_volume_size },
+      'A Cinder volume for each node in a cloud. Without it, a cluster with one master can never be upgraded.'),
     labelsField('Optional. One key=value per line.', template?.labels),
   ];
 }

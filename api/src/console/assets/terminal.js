@@ -2,13 +2,15 @@
 
 import { ApiError, open, request } from './api.js';
 import { h, patch } from './dom.js';
+import { createEmulator, drawLines, linesOf } from './emulator.js';
 import { errorText } from './format.js';
-import { Screen } from './screen.js';
 import { button, card } from './widgets.js';
 
 const ROWS = 24;
+const SCROLLBACK = 1000;
 const CHUNK_BYTES = 16_384;
 const INPUT_MAX = 1 << 20;
+const BACKLOG_MAX = 1 << 18;
 const ATTEMPTS = 10;
 const RETRY_MS = 500;
 /** The server sends a comment every 15 s. */
@@ -26,12 +28,12 @@ const BUTTONS = [['Ctrl-C', '\x03'], ['Ctrl-D', '\x04'], ['Tab', '\t'], ['Esc', 
 /**
  * Returns the text for a key that types no character. Shift-Tab stays with the browser, so that the keyboard can leave the terminal.
  * @param {KeyboardEvent} event
- * @param {Screen} screen
+ * @param {import('./xterm.mjs').Terminal} screen
  */
 function keyText({ key, ctrlKey, shiftKey, altKey, metaKey, isComposing }, screen) {
   if (isComposing || metaKey || altKey || (shiftKey && (ctrlKey || key === 'Tab'))) return undefined;
   if (ctrlKey) return /^[a-uw-z[\\\]]$/i.test(key) ? String.fromCharCode(key.toUpperCase().charCodeAt(0) - 64) : undefined;
-  return screen.applicationKeys && key.startsWith('Arrow') ? KEYS[key]?.replace('[', 'O') : KEYS[key];
+  return screen.modes.applicationCursorKeysMode && key.startsWith('Arrow') ? KEYS[key]?.replace('[', 'O') : KEYS[key];
 }
 
 /**
@@ -120,7 +122,8 @@ function columnsOf(output) {
  * @param {AbortController} connection
  */
 async function runShell(uuid, place, connection) {
-  const [input, output, decoder] = [new Input(connection), h('pre'), new TextDecoder()];
+  const screen = await createEmulator({ rows: ROWS, scrollback: SCROLLBACK });
+  const [input, output] = [new Input(connection), h('pre')];
   const keyboard = h('textarea', { 'aria-label': 'Terminal input', autocapitalize: 'none', autocomplete: 'off', spellcheck: 'false' });
   /** @param {string} text */
   const type = (text) => {
@@ -130,14 +133,26 @@ async function runShell(uuid, place, connection) {
   const box = h('div', { class: 'output', role: 'group', 'aria-label': 'Terminal output', onclick: () => getSelection()?.isCollapsed && type('') }, output);
   const keys = h('div', { class: 'buttons' }, BUTTONS.map(([label, text]) => button(label, () => type(text))));
   place.replaceChildren(h('div', { class: 'terminal' }, box, keyboard), keys, h('small', {}, 'Shift-Tab leaves the terminal.'));
-  const screen = new Screen(ROWS, columnsOf(output), (text) => input.write(text));
+  screen.resize(columnsOf(output), ROWS);
+  screen.onData((text) => input.write(text));
   let frame = 0;
   const draw = () => {
     frame ||= requestAnimationFrame(() => {
       frame = 0;
-      patch(output, screen.runs().map(({ text, inverse }) => h('span', { class: inverse && 'inverse' }, text)));
+      patch(output, drawLines(linesOf(screen, { isScreen: true })));
     });
   };
+  let backlog = 0;
+  /** xterm.js queues its input and fails if the queue grows too long, so a flood has to wait. @param {Uint8Array} bytes */
+  const write = (bytes) => new Promise((resolve) => {
+    backlog += bytes.length;
+    screen.write(bytes, () => {
+      backlog -= bytes.length;
+      draw();
+      resolve(undefined);
+    });
+    if (backlog < BACKLOG_MAX) resolve(undefined);
+  });
   keyboard.onkeydown = (event) => {
     const text = keyText(event, screen);
     if (text === undefined) return;
@@ -153,27 +168,28 @@ async function runShell(uuid, place, connection) {
   const { signal } = connection;
   addEventListener('resize', () => {
     const columns = columnsOf(output);
-    if (columns === screen.columns || !input.path) return;
-    screen.resize(columns);
+    if (columns === screen.cols || !input.path) return;
+    screen.resize(columns, ROWS);
     draw();
     input.send({ terminal: { rows: ROWS, columns } }).catch((error) => connection.abort(error));
   }, { signal });
   type('');
 
-  const [path, body] = [`v1/containers/${uuid}/sessions`, { command: 'sh', terminal: { rows: ROWS, columns: screen.columns, type: 'vt102' } }];
+  const [path, body] = [`v1/containers/${uuid}/sessions`, { command: 'sh', terminal: { rows: ROWS, columns: screen.cols, type: 'xterm-256color' } }];
   try {
     for await (const { name, data } of events(await open('POST', path, { body, signal }), connection)) {
       if (name === 'end') return `The shell has ended with exit status ${data.exit_code ?? 'unknown'}.`;
       if (name === 'error') return String(data.message);
       if (name === 'open') input.path = `${path}/${encodeURIComponent(data.session)}`;
-      else screen.write(decoder.decode(Uint8Array.from(atob(data.data), (char) => char.charCodeAt(0)), { stream: true }));
+      else await write(Uint8Array.from(atob(data.data), (char) => char.charCodeAt(0)));
       input.write('');
-      draw();
     }
     return signal.aborted && signal.reason.name !== 'AbortError' ? errorText(signal.reason) : 'The connection was lost.';
   } finally {
     keyboard.disabled = true;
     keys.remove();
+    // After the queued output and its frame.
+    screen.write('', () => requestAnimationFrame(() => screen.dispose()));
   }
 }
 

@@ -9,9 +9,9 @@ import { ago, dateTime, errorText, words } from './format.js';
 /** @type {[RegExp, Tone][]} */
 const TONES = [
   [/(COMPLETE|SUCCEEDED|^HEALTHY|^READY|^RUNNING)$/i, 'good'],
-  [/(IN_PROGRESS|OPEN|BEGUN|CREATING|DELETING)$/i, 'busy'],
-  [/(FAILED|^ERROR)$/i, 'bad'],
-  [/^UNHEALTHY$/i, 'warn'],
+  [/(IN_PROGRESS|OPEN|BEGUN|CREATING|DELETING|^STARTING)$/i, 'busy'],
+  [/(FAILED|^ERROR|^RESTARTING)$/i, 'bad'],
+  [/^(UNHEALTHY|DEGRADED)$/i, 'warn'],
 ];
 
 /**
@@ -72,12 +72,41 @@ export function listCard(title, rows, aside, content) {
 /** @param {[string, Child | Child[]][]} rows those without a value are left out */
 export function detailCard(rows) {
   const given = rows.filter(([, value]) => (Array.isArray(value) ? value.length > 0 : value));
-  return card('Details', null, h('dl', { class: 'details' }, given.map(([term, value]) => h('div', {}, h('dt', {}, term), h('dd', {}, value)))));
+  return card('Details', null, h('dl', { class: 'details' }, given.map(([term, value]) => h('div', { 'data-key': term }, h('dt', {}, term), h('dd', {}, value)))));
 }
 
 /** @param {Record<string, string> | null} pairs */
 export function chips(pairs) {
   return Object.entries(pairs ?? {}).map(([key, value]) => h('code', { class: 'chip' }, `${key}=${value}`));
+}
+
+/** @param {import('./api.js').Problem} problem */
+export function problemText({ cause, remedy }) {
+  return h('div', { class: 'diagnosis' }, h('p', {}, cause), h('p', { class: 'muted' }, h('b', {}, 'What to do: '), remedy));
+}
+
+/** @param {import('./api.js').Problem} problem */
+export function problemNotice(problem) {
+  return h('div', { class: 'notice bad', role: 'alert' }, problemText(problem));
+}
+
+/**
+ * Links to an address in a new tab. Addresses come from users and engines, so any scheme but HTTP and HTTPS stays text.
+ * @param {string} url
+ */
+export function addressLink(url, text = url) {
+  return /^https?:\/\//.test(url) && URL.canParse(url) ? h('a', { href: url, target: '_blank', rel: 'noopener noreferrer' }, text) : text;
+}
+
+/**
+ * @param {string} name of the file
+ * @param {string} text
+ */
+export function download(name, text) {
+  const href = URL.createObjectURL(new Blob([text], { type: 'application/octet-stream' }));
+  h('a', { href, download: name }).click();
+  // Some browsers start the download after this task has ended.
+  setTimeout(() => URL.revokeObjectURL(href), 10_000);
 }
 
 /**

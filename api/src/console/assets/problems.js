@@ -1,0 +1,134 @@
+// What is wrong with clusters and containers, and what to do about it. A user's first page begins with this.
+
+import { Reader } from './api.js';
+import { containerHref, stateBadge } from './containers.js';
+import { h } from './dom.js';
+import { count, errorText } from './format.js';
+import { keepFresh } from './live.js';
+import { badge, card, clusterHref, problemText, statusBadge } from './widgets.js';
+
+/** @import { Cluster, Container, Problem, Session } from './api.js' */
+/** @typedef {{href: string, kind: string, name: string, state: Node, problem: Problem}} Finding */
+
+/** The API has no filter for health, so this many clusters are read and judged here. */
+const CLUSTERS_MAX = 200;
+const FILTERED_MAX = 50;
+const UNFOLDED_MAX = 5;
+const NAMES_MAX = 5;
+const READY = '.Ready';
+
+/**
+ * @param {string[]} items
+ * @param {string} separator
+ */
+function firstFew(items, separator) {
+  return items.slice(0, NAMES_MAX).join(separator) + (items.length > NAMES_MAX ? ` and ${items.length - NAMES_MAX} more` : '');
+}
+
+/**
+ * @param {Cluster} cluster
+ * @returns {Problem | null}
+ */
+export function clusterProblem({ status, status_reason, health_status, health_status_reason }) {
+  const failing = Object.entries(health_status_reason ?? {}).filter(([key, value]) => !['ok', 'True'].includes(value) && !key.startsWith('warning.'));
+  const nodes = failing.filter(([key]) => key.endsWith(READY)).map(([key]) => key.slice(0, -READY.length));
+  const checks = failing.filter(([key]) => !key.endsWith(READY)).map(([key, value]) => `${key}: ${value}`);
+  const lines = [nodes.length > 0 && `${count(nodes.length, 'node')} not ready: ${firstFew(nodes, ', ')}`, firstFew(checks, '\n')].filter(Boolean);
+  if (status.endsWith('FAILED')) {
+    return { cause: [status_reason || 'The last operation failed.', ...lines].join('\n'), remedy: 'Remove the cause, then retry the operation on the cluster’s page.' };
+  }
+  // Nodes are expected to be absent at both ends of a cluster's life.
+  if (['CREATE_IN_PROGRESS', 'DELETE_IN_PROGRESS'].includes(status)) return null;
+  // An API that does not respond makes the health unknown, not unhealthy.
+  const isApiDown = failing.some(([key]) => key === 'api');
+  if (health_status === 'HEALTHY' || (health_status !== 'UNHEALTHY' && !isApiDown)) return null;
+  const cause = lines.join('\n') || 'It was reported as unhealthy without a reason.';
+  if (isApiDown) return { cause, remedy: 'Check that the masters are running, and that Jeroboam can reach the cluster’s API address.' };
+  if (nodes.length > 0) return { cause, remedy: 'Check that each node’s server is running and reaches the masters. Reboot or replace a node that stays down.' };
+  return { cause, remedy: 'Repair the part that fails its check. The cluster’s events show when it began.' };
+}
+
+/**
+ * Makes at most three requests. It never throws, because the page would then keep an earlier "no problems": `gaps` names what is unknown.
+ * @param {AbortSignal} signal
+ */
+async function load(signal) {
+  // A reader of its own, because the page around it already has a notice about the quorum.
+  const [reader, gaps] = [new Reader(signal), /** @type {string[]} */ ([])];
+  /** @type {(key: string, query: string, limit: number, what: string) => Promise<any[]>} */
+  const read = async (key, query, limit, what) => {
+    try {
+      // A full page has `next` even if it is the last, so one more row is requested.
+      const response = await reader.get(`v1/${key}${query}&sort_dir=desc&limit=${limit + 1}`);
+      const rows = response[key].slice(0, limit);
+      if (response.next) gaps.push(`Only the newest ${rows.length} ${what} were read.`);
+      return rows;
+    } catch (error) {
+      gaps.push(`The ${what} could not be read: ${errorText(error)}`);
+      return [];
+    }
+  };
+  /** @type {Cluster[]} */
+  const newest = await read('clusters', '/detail?sort_key=id', CLUSTERS_MAX, 'clusters');
+  /** @type {[Cluster[], Container[]]} */
+  const [failed, containers] = await Promise.all([
+    newest.length > 0 && gaps.length > 0 ? read('clusters', '/detail?status=*_FAILED', FILTERED_MAX, 'failed clusters') : [],
+    read('containers', '?problem=true', FILTERED_MAX, 'containers with a problem'),
+  ]);
+  if (reader.stale) gaps.push('Without a quorum, new problems are not recorded.');
+  return { clusters: [...new Map([...failed, ...newest].map((cluster) => [cluster.uuid, cluster])).values()], containers, gaps };
+}
+
+/** @param {Cluster} cluster */
+function conditionBadge({ status, health_status }) {
+  if (status.endsWith('FAILED')) return statusBadge(status);
+  return badge('warn', health_status === 'UNHEALTHY' ? 'Unhealthy' : 'Health unknown');
+}
+
+/** @param {Finding[]} findings */
+function findingList(findings) {
+  return h('ul', { class: 'findings' }, findings.map(({ href, kind, name, state, problem }) => h('li', { 'data-key': href },
+    h('div', { class: 'subject' }, h('span', { class: 'muted' }, kind), h('a', { class: 'name', href }, name), state),
+    problemText(problem))));
+}
+
+/**
+ * @param {Awaited<ReturnType<typeof load>>} data
+ * @param {Session} session
+ */
+function view({ clusters, containers, gaps }, session) {
+  /** @type {Finding[]} */
+  const findings = [];
+  for (const cluster of clusters) {
+    const [{ uuid, name }, problem] = [cluster, clusterProblem(cluster)];
+    if (problem) findings.push({ href: clusterHref(uuid), kind: 'Cluster', name: name || uuid, state: conditionBadge(cluster), problem });
+  }
+  for (const container of containers) {
+    const { uuid, name, problem } = container;
+    if (problem) findings.push({ href: containerHref(uuid), kind: 'Container', name: name || uuid, state: stateBadge(container), problem });
+  }
+  const folded = findings.slice(UNFOLDED_MAX);
+  const verdict = h('div', { class: 'subject' },
+    findings.length > 0 && badge('bad', count(findings.length, 'problem')),
+    gaps.length > 0 && badge('warn', 'Not fully checked'),
+    findings.length + gaps.length === 0 && badge('good', 'None reported'));
+  return [card('Problems', verdict,
+    findings.length > 0 && findingList(findings.slice(0, UNFOLDED_MAX)),
+    folded.length > 0 && h('details', { class: 'operation', 'data-key': 'more' }, h('summary', {}, `${folded.length} more`), findingList(folded)),
+    gaps.length > 0 && h('div', { class: 'padded' }, h('p', { class: 'notice warn', role: 'status' }, gaps.join(' '))),
+    session.all_projects && h('p', { class: 'none' }, 'Covers the clusters of all projects, and the containers of your own.'))];
+}
+
+/**
+ * @param {Session} session
+ * @param {AbortSignal} signal
+ */
+export function problemCard(session, signal) {
+  const content = h('div', { class: 'stack' }, card('Problems', 'Checking…'));
+  void keepFresh(content, signal, {
+    load: () => load(signal),
+    view: (data) => view(data, session),
+    relevant: (change) => ['cluster', 'container'].includes(change.object),
+  });
+  return content;
+}

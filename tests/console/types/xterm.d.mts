@@ -1,0 +1,2 @@
+// The member serves vendor/xterm.mjs beside the console's own modules.
+export { Terminal, IBufferCell } from '@xterm/xterm';
