@@ -110,6 +110,21 @@ impl Api {
         Err(invalid_response(&format!("the list has over {MAX_PAGES} pages")))
     }
 
+    /// Returns the project of the login.
+    pub(crate) fn project_id(&self) -> Result<String, Error> {
+        let id = match self.block_on(self.sessions[self.current.get()].granted()) {
+            Ok(granted) => granted.token.project.as_ref().map(|project| project.id.clone()),
+            // Only a member knows a static token, and no route below /v1 describes the caller.
+            Err(openstack_client::Error::Settings(_)) => {
+                let session = self.send_unless(&Request::raw(Method::GET, "/../console/session".to_owned()), &[StatusCode::NOT_FOUND])?;
+                session.and_then(|session| session.body["project_id"].as_str().map(str::to_owned))
+            }
+            Err(error) => return Err(convert(error)),
+        };
+        let unknown = "the login's project is unknown; log in to a project with Keystone, or have the operator enable the console";
+        id.filter(|id| !id.is_empty()).ok_or_else(|| Error::Usage(unknown.to_owned()))
+    }
+
     pub(crate) fn sleep(&self, duration: Duration) {
         self.runtime.block_on(async { tokio::time::sleep(duration).await });
     }

@@ -1,0 +1,83 @@
+//! Applies a cluster's own fields.
+
+use http::Method;
+use serde_json::{Value, json};
+
+use super::{
+    format::{CLUSTER, Change, TEMPLATE_ID},
+    pass::{Pass, patch},
+    project::{named, problem, uuid},
+    read::Entry,
+};
+use crate::{
+    Error,
+    api::{Request, printable},
+    commands::{Resolved, progress::Progress, render::inline},
+};
+
+impl Pass<'_> {
+    /// Returns the cluster, which is null if it is only planned, and its template.
+    pub(super) fn cluster(&mut self, entry: &Entry) -> Result<(Value, Value), Error> {
+        let (api, mut live) = (&self.client.api, self.settled(named(&self.project.clusters, entry.name())?)?);
+        self.note_problem(&live);
+        self.line = entry.line(TEMPLATE_ID);
+        let reference = entry.value[TEMPLATE_ID].as_str().or(live[TEMPLATE_ID].as_str());
+        let reference = reference.ok_or_else(|| Error::Refused(format!("it does not exist, and a new one needs {TEMPLATE_ID}")))?;
+        let template = self.project.template(api, reference)?;
+        if template.is_null() && live[TEMPLATE_ID] != reference {
+            return Err(Error::Refused(format!("template {reference:?} is not in the file, not in the project and not public")));
+        }
+        let is_pending = template["name"].as_str().is_some_and(|name| self.pending_templates.contains(name));
+        if live.is_null() {
+            return Ok((self.create_cluster(entry, &template, is_pending)?, template));
+        }
+        self.refuse_fixed(CLUSTER, entry, &live)?;
+        if !template.is_null() && template["uuid"] != live[TEMPLATE_ID] {
+            let old = self.project.template(api, &inline(&live[TEMPLATE_ID]))?;
+            let shown = if old["name"] == template["name"] { "uuid" } else { "name" };
+            self.show(entry, TEMPLATE_ID, &old[shown], &entry.value[TEMPLATE_ID]);
+            if !old.is_null() && old["coe"] != template["coe"] {
+                return Err(Error::Refused("its coe cannot be changed".to_owned()));
+            }
+            if !is_pending {
+                let body = json!({"cluster_template": template["uuid"]});
+                live = self.submit(&live, |id| Ok(Request::new(Method::POST, &["clusters", id, "actions", "upgrade"])?.json(body)))?;
+            }
+        }
+        if let Some(changes) = self.changes(CLUSTER, Change::Patch, entry, &live) {
+            self.submit(&live, |id| patch(&["clusters", id], &changes))?;
+        }
+        Ok((live, template))
+    }
+
+    /// Waits for a change in progress, such as that of an interrupted run.
+    fn settled(&self, mut live: Value) -> Result<Value, Error> {
+        let (api, is_busy) = (&self.client.api, |cluster: &Value| inline(&cluster["status"]).ends_with("_IN_PROGRESS"));
+        if is_busy(&live) && !self.flags.plan && live["status"] != "DELETE_IN_PROGRESS" {
+            // The status tells of a failure or a timeout.
+            let _outcome = Progress::new(api, &self.client.cluster(uuid(&live))?, self.flags.timeout).of_cluster();
+            live = api.send(&Request::get(&["clusters", uuid(&live)])?)?.body;
+        }
+        if is_busy(&live) {
+            return Err(Error::Refused(format!("its status is {}; try again after `jeroboam cluster wait`", inline(&live["status"]))));
+        }
+        if live["status"] == "CREATE_FAILED" || live["status"] == "DELETE_FAILED" {
+            return Err(Error::Refused(problem(&live).unwrap_or_default() + "; retry that operation, or delete the cluster"));
+        }
+        Ok(live)
+    }
+
+    fn create_cluster(&mut self, entry: &Entry, template: &Value, is_pending: bool) -> Result<Value, Error> {
+        self.line = entry.node.line;
+        let (api, mut body) = (&self.client.api, self.creation(entry, &[])?);
+        body[TEMPLATE_ID] = template["uuid"].clone();
+        body["merge_labels"] = (body["merge_labels"] != false).into();
+        let request = Request::new(Method::POST, &["clusters"])?.json(body);
+        if self.is_dry() {
+            return if is_pending { Ok(Value::Null) } else { self.dry_run(request).map(|_| Value::Null) };
+        }
+        let created = Resolved { name: printable(entry.name()), index: 0, ..self.client.resolve(&request)? };
+        Progress::new(api, &created, self.flags.timeout).of_request(&request)?;
+        Ok(api.send(&Request::get(&["clusters", &created.uuid])?)?.body)
+    }
+}

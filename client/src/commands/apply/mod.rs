@@ -1,0 +1,102 @@
+//! `jeroboam apply` and `jeroboam export`
+//!
+//! The same code passes over the file twice: first with dry runs, for the plan and the mistakes, and then with real requests.
+
+mod cluster;
+mod container;
+mod diff;
+mod export;
+mod format;
+mod nodegroup;
+mod pass;
+mod project;
+mod read;
+#[cfg(test)]
+mod schema;
+mod template;
+mod write;
+
+use std::{path::PathBuf, time::Duration};
+
+use clap::Args;
+use serde_json::json;
+
+pub(super) use self::export::Export;
+use self::{pass::Pass, read::Mistake};
+use super::{Connection, confirm::Consent};
+use crate::{Error, Selection, api::printable, parse_duration, table::print};
+
+#[derive(Debug, Args)]
+pub(crate) struct Apply {
+    /// The file, in YAML or JSON; - reads standard input
+    #[arg(long, short)]
+    file: PathBuf,
+    /// Change nothing; check the file and show the differences
+    #[arg(long)]
+    plan: bool,
+    /// In the file's clusters, delete the containers and the non-default node groups that it does not list
+    #[arg(long)]
+    prune: bool,
+    /// Stop if one change takes longer; that change continues
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = parse_duration)]
+    timeout: Duration,
+    #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+impl Apply {
+    pub(super) fn run(&self, selection: &dyn Selection) -> Result<(), Error> {
+        let path = if self.file.as_os_str() == "-" { "/dev/stdin".as_ref() } else { self.file.as_path() };
+        let text = input::read(path).map_err(|error| Error::Usage(error.to_string()))?;
+        let file = read::file(&text).map_err(|mistakes| self.refusal(mistakes))?;
+        let client = self.connection.open(selection)?;
+        let plan = Pass::run(&client, self, &file, None)?;
+        if !client.output.json {
+            print(&String::from_iter(plan.diff.iter().map(|line| printable(line) + "\n")))?;
+        }
+        if !plan.mistakes.is_empty() {
+            return Err(self.refusal(plan.mistakes));
+        }
+        let (is_applied, mut problems) = (!self.plan && !plan.diff.is_empty(), plan.problems.clone());
+        if is_applied {
+            if !plan.deletions.is_empty() {
+                self.confirm(&Vec::from_iter(plan.deletions.values().map(|subject| printable(subject))).join(", "))?;
+            }
+            Pass::run(&client, self, &file, Some(&plan))?;
+            let after = Pass::run(&client, self, &file, None)?;
+            problems = [after.problems, after.mistakes].concat();
+            for line in &after.diff {
+                eprintln!("jeroboam: warning: still differs: {}", printable(line));
+            }
+        }
+        let summary = match (is_applied, plan.diff.is_empty()) {
+            _ if !problems.is_empty() => "",
+            (true, _) => "The changes are applied.\n",
+            (_, true) => "There is nothing to change.\n",
+            _ => "Nothing was changed.\n",
+        };
+        let problems = self.locate(problems);
+        client.output.print(&json!({"diff": plan.diff, "applied": is_applied, "problems": problems}), summary)?;
+        if problems.is_empty() { Ok(()) } else { Err(Error::Refused(problems.join("\n"))) }
+    }
+
+    fn confirm(&self, subjects: &str) -> Result<(), Error> {
+        use std::io::IsTerminal as _;
+        if !self.consent.yes && self.file.as_os_str() == "-" && std::io::stderr().is_terminal() {
+            return Err(Error::Usage("standard input has the file, so it cannot confirm the deletions; add --yes".to_owned()));
+        }
+        self.consent.ask(&format!("Delete {subjects}, with their nodes and own volumes?"))
+    }
+
+    fn locate(&self, mut mistakes: Vec<Mistake>) -> Vec<String> {
+        mistakes.sort();
+        mistakes.dedup();
+        mistakes.iter().map(|(line, cause)| printable(&format!("{}:{line}: {cause}", self.file.display()))).collect()
+    }
+
+    fn refusal(&self, mistakes: Vec<Mistake>) -> Error {
+        Error::Usage(self.locate(mistakes).join("\n") + "\nNothing was changed.")
+    }
+}

@@ -1,0 +1,169 @@
+//! One pass over the file, and the steps that all kinds of object share.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use http::Method;
+use serde_json::{Value, json};
+
+use super::{
+    Apply, diff,
+    format::{Change, Field},
+    project::{self, Project, uuid},
+    read::{Entry, Mistake},
+};
+use crate::{
+    Error,
+    api::Request,
+    commands::{Client, progress::Progress, render::inline},
+};
+
+#[derive(Default)]
+pub(super) struct Report {
+    pub(super) diff: Vec<String>,
+    /// These prevent all changes.
+    pub(super) mistakes: Vec<Mistake>,
+    /// Objects in a failed state. They prevent no change, because it may be the repair.
+    pub(super) problems: Vec<Mistake>,
+    /// The subject of each UUID.
+    pub(super) deletions: BTreeMap<String, String>,
+}
+
+pub(super) struct Pass<'a> {
+    pub(super) client: &'a Client,
+    pub(super) flags: &'a Apply,
+    pub(super) project: Project,
+    /// The names of the templates whose change is only planned, so that a dry run would not see it.
+    pub(super) pending_templates: BTreeSet<String>,
+    /// The plan that this pass carries out. Without one, it changes nothing.
+    approved: Option<&'a Report>,
+    report: Report,
+    /// The current object, as in `cluster web`.
+    subject: String,
+    /// The line that an error is about.
+    pub(super) line: usize,
+    has_heading: bool,
+}
+
+/// Builds the request that sets the fields of `changes`.
+pub(super) fn patch(path: &[&str], changes: &Value) -> Result<Request, Error> {
+    let operations = diff::entries(changes).map(|(name, value)| json!({"op": "replace", "path": format!("/{name}"), "value": value}));
+    Ok(Request::new(Method::PATCH, path)?.json(operations.collect()))
+}
+
+impl<'a> Pass<'a> {
+    pub(super) fn run(client: &'a Client, flags: &'a Apply, file: &Entry, approved: Option<&'a Report>) -> Result<Report, Error> {
+        let (project, pending_templates, report) = (Project::read(&client.api)?, BTreeSet::new(), Report::default());
+        let mut pass =
+            Self { client, flags, project, pending_templates, approved, report, subject: String::new(), line: 1, has_heading: false };
+        for entry in file.children("templates") {
+            pass.visit(format!("template {}", entry.name()), &entry, |pass| pass.template(&entry))?;
+        }
+        for entry in file.children("clusters") {
+            if let Some((cluster, template)) = pass.visit(format!("cluster {}", entry.name()), &entry, |pass| pass.cluster(&entry))? {
+                pass.groups(&entry, &cluster)?;
+                pass.containers(&entry, &cluster, &template)?;
+            }
+        }
+        Ok(pass.report)
+    }
+
+    pub(super) fn is_dry(&self) -> bool {
+        self.approved.is_none()
+    }
+
+    /// Works on one object. A dry pass goes on after a refusal, to find the other mistakes too.
+    pub(super) fn visit<T>(
+        &mut self,
+        subject: String,
+        entry: &Entry,
+        work: impl FnOnce(&mut Self) -> Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
+        (self.subject, self.line, self.has_heading) = (subject, entry.node.line, false);
+        let mistake = match work(self) {
+            Err(Error::Refused(cause) | Error::Usage(cause)) => (self.line, format!("{}: {cause}", self.subject)),
+            result => return result.map(Some),
+        };
+        if !self.is_dry() {
+            return Err(Error::Refused(
+                self.flags.locate(vec![mistake]).concat() + "\nEarlier changes are kept; later ones were not made.",
+            ));
+        }
+        self.report.mistakes.push(mistake);
+        Ok(None)
+    }
+
+    pub(super) fn note_problem(&mut self, live: &Value) {
+        self.report.problems.extend(project::problem(live).map(|cause| (self.line, format!("{}: {cause}", self.subject))));
+    }
+
+    /// Shows a new object, and returns its own fields.
+    pub(super) fn creation(&mut self, entry: &Entry, needed: &[&str]) -> Result<Value, Error> {
+        if let Some(field) = needed.iter().find(|field| entry.value[**field].is_null()) {
+            return Err(Error::Refused(format!("it does not exist, and a new one needs {field}")));
+        }
+        let own = || diff::entries(&entry.value).filter(|(name, _)| !matches!(*name, "nodegroups" | "containers"));
+        self.report.diff.push(format!("+ {}", self.subject));
+        self.report.diff.extend(own().filter(|(name, _)| *name != "name").flat_map(|(name, new)| diff::lines(name, &Value::Null, new)));
+        Ok(own().map(|(name, value)| (name, value.clone())).collect())
+    }
+
+    pub(super) fn show(&mut self, entry: &Entry, field: &str, old: &Value, new: &Value) {
+        if !std::mem::replace(&mut self.has_heading, true) {
+            self.report.diff.push(format!("~ {}", self.subject));
+        }
+        self.report.diff.extend(diff::lines(field, old, new));
+        self.line = entry.line(field);
+    }
+
+    /// Shows the differences that one kind of request removes, and returns their new values.
+    pub(super) fn changes(&mut self, fields: &[Field], change: Change, entry: &Entry, live: &Value) -> Option<Value> {
+        let live = diff::declared(fields, live);
+        let mut found = diff::differences(fields, &entry.value, &live);
+        found.retain(|(field, _)| field.change == change);
+        found.iter().for_each(|(field, new)| self.show(entry, field.name, &live[field.name], new));
+        self.line = entry.line(found.first()?.0.name);
+        Some(found.into_iter().map(|(field, new)| (field.name, new)).collect())
+    }
+
+    pub(super) fn refuse_fixed(&mut self, fields: &[Field], entry: &Entry, live: &Value) -> Result<(), Error> {
+        let Some(changes) = self.changes(fields, Change::Fixed, entry, live) else { return Ok(()) };
+        let names = Vec::from_iter(diff::entries(&changes).map(|(name, _)| name)).join(", ");
+        Err(Error::Refused(format!("{names} cannot be changed by apply; restore the value, or use a new name")))
+    }
+
+    /// Shows a deletion, and returns false for one that the user has not seen in the plan.
+    pub(super) fn deletion(&mut self, live: &Value) -> bool {
+        self.report.diff.push(format!("- {}", self.subject));
+        self.report.deletions.insert(uuid(live).to_owned(), self.subject.clone());
+        self.approved.is_none_or(|plan| plan.deletions.contains_key(uuid(live)))
+    }
+
+    /// Shows a request's effect on servers, and returns the cluster that would result.
+    pub(super) fn dry_run(&mut self, request: Request) -> Result<Value, Error> {
+        let response = self.client.api.send(&request.dry_run())?.body;
+        let mut counts = BTreeMap::<_, usize>::new();
+        for server in response["plan"]["servers"].as_array().into_iter().flatten() {
+            *counts.entry(inline(&server["action"])).or_default() += 1;
+        }
+        self.report.diff.extend(counts.iter().map(|(action, count)| format!("#     servers to {action}: {count}")));
+        if response["plan"]["api_pause"] == true {
+            self.report.diff.push("#     the cluster's API stops for some minutes".to_owned());
+        }
+        Ok(response["cluster"].clone())
+    }
+
+    /// Changes a cluster or its groups, waits, and returns the cluster. A cluster that is only planned is null, and has no dry runs.
+    pub(super) fn submit(&mut self, cluster: &Value, request: impl FnOnce(&str) -> Result<Request, Error>) -> Result<Value, Error> {
+        if cluster.is_null() {
+            return Ok(Value::Null);
+        }
+        let (api, request) = (&self.client.api, request(uuid(cluster))?);
+        if self.is_dry() {
+            return self.dry_run(request);
+        }
+        let resolved = self.client.cluster(uuid(cluster))?;
+        api.send(&request)?;
+        Progress::new(api, &resolved, self.flags.timeout).of_request(&request)?;
+        Ok(api.send(&Request::get(&["clusters", uuid(cluster)])?)?.body)
+    }
+}

@@ -1,0 +1,165 @@
+//! Reads the file strictly. No message quotes a value, which may be a secret.
+
+use std::collections::BTreeSet;
+
+use input::yaml::{self, Node};
+use serde_json::{Map, Value};
+
+use super::format::{FILE, Field, Type};
+
+/// A line, and what is wrong there.
+pub(super) type Mistake = (usize, String);
+
+/// An object of the file.
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    pub(super) value: Value,
+    pub(super) node: Node,
+}
+
+impl Entry {
+    pub(super) fn name(&self) -> &str {
+        self.value["name"].as_str().unwrap_or_default()
+    }
+
+    /// The line of a field, or else of the object.
+    pub(super) fn line(&self, field: &str) -> usize {
+        let pair = self.node.pairs().unwrap_or_default().iter().find(|(key, _)| key.text() == Some(field));
+        pair.map_or(self.node.line, |(key, _)| key.line)
+    }
+
+    pub(super) fn children(&self, field: &str) -> Vec<Self> {
+        let pairs = self.value[field].as_array().into_iter().flatten().zip(self.node.get(field).and_then(Node::items).unwrap_or_default());
+        pairs.map(|(value, node)| Self { value: value.clone(), node: node.clone() }).collect()
+    }
+}
+
+pub(super) fn file(text: &str) -> Result<Entry, Vec<Mistake>> {
+    let node = yaml::document(text).map_err(|error| vec![(error.line, error.cause)])?;
+    let node = node.ok_or_else(|| vec![(1, "the file is empty".to_owned())])?;
+    let mut reader = Reader { text, mistakes: Vec::new() };
+    let value = reader.value("the file", &node, Type::Object(FILE));
+    if reader.mistakes.is_empty() { Ok(Entry { value, node }) } else { Err(reader.mistakes) }
+}
+
+struct Reader<'a> {
+    text: &'a str,
+    mistakes: Vec<Mistake>,
+}
+
+impl Reader<'_> {
+    fn value(&mut self, name: &str, node: &Node, kind: Type) -> Value {
+        self.typed(name, node, kind).unwrap_or_else(|cause| {
+            self.mistakes.push((node.line, format!("{name} {cause}")));
+            Value::Null
+        })
+    }
+
+    fn typed(&mut self, name: &str, node: &Node, kind: Type) -> Result<Value, String> {
+        let text = node.text().unwrap_or_default();
+        match kind {
+            _ if node.custom_tag().is_some() => Err("starts with a YAML tag (!); put the value in quotes".into()),
+            _ if node.is_null() => Err("has no value; give one, or leave it out".into()),
+            Type::Text if node.text() == Some("") => Err("must not be empty".into()),
+            Type::Text | Type::TextOrEmpty => self.text(node),
+            Type::Choice(words) => words.contains(&text).then(|| text.into()).ok_or_else(|| format!("must be one of {}", words.join(", "))),
+            Type::Flag => node.to_json().ok().filter(Value::is_boolean).ok_or_else(|| "must be true or false, without quotes".into()),
+            Type::Integer(min, max) => {
+                // 010 is 8 or 10, depending on the version of YAML.
+                let number = text.parse::<u32>().ok().filter(|number| (min..=max).contains(number)).map(Value::from);
+                let number = number.filter(|number| node.to_json().as_ref() == Ok(number));
+                number.ok_or_else(|| format!("must be an integer from {min} to {max}, without quotes or leading zeros"))
+            }
+            Type::List(fields) => Ok(self.list(name, node.items().ok_or("must be a list")?, fields)),
+            _ if node.pairs().is_none() => Err("must be a mapping, as in `key: value`".into()),
+            Type::Object(fields) => Ok(self.object(node, fields)),
+            Type::Dictionary => {
+                self.check_keys(node, None);
+                let name = format!("an entry of {name}");
+                Ok(node.entries().into_iter().map(|(key, value)| (key, self.value(&name, value, Type::TextOrEmpty))).collect())
+            }
+        }
+    }
+
+    fn text(&self, node: &Node) -> Result<Value, String> {
+        let text = node.text().ok_or("must be text")?;
+        // YAML takes typographic quotes and odd spaces around an unquoted value as part of it.
+        let mut ends = text.chars().next().into_iter().chain(text.chars().last().filter(|last| last.is_whitespace()));
+        if let Some(hint) = ends.find_map(|end| Some(input::syntax_hint(&end.to_string())).filter(|hint| !hint.is_empty())) {
+            let line = self.text.lines().nth(node.line.saturating_sub(1)).unwrap_or_default();
+            if line.contains(&format!(" {text}")) {
+                return Err(format!("starts or ends with an unexpected character{hint}, or put the value in quotes"));
+            }
+        }
+        node.to_json().ok().filter(Value::is_string).ok_or_else(|| "must be text, not a number or a boolean; put it in quotes".into())
+    }
+
+    fn list(&mut self, name: &str, items: &[Node], fields: &'static [Field]) -> Value {
+        if fields.iter().any(|field| field.name == "name" && field.is_required) {
+            let mut seen = BTreeSet::new();
+            let repeated = items.iter().filter_map(|item| item.get("name")).filter(|name| !seen.insert(name.text()));
+            self.mistakes.extend(repeated.map(|node| (node.line, format!("an earlier item of {name} has the same name"))));
+        }
+        items.iter().map(|item| self.value(&format!("an item of {name}"), item, Type::Object(fields))).collect()
+    }
+
+    fn object(&mut self, node: &Node, fields: &[Field]) -> Value {
+        self.check_keys(node, Some(fields));
+        let (entries, mut object) = (node.entries(), Map::new());
+        for field in fields {
+            if let Some(value) = entries.get(field.name) {
+                object.insert(field.name.to_owned(), self.value(field.name, value, field.kind));
+            } else if field.is_required {
+                self.mistakes.push((node.line, format!("{} is missing", field.name)));
+            }
+        }
+        object.into()
+    }
+
+    fn check_keys(&mut self, node: &Node, fields: Option<&[Field]>) {
+        let mut seen = BTreeSet::new();
+        for (key, value) in node.pairs().unwrap_or_default() {
+            let cause = match (key.text(), fields) {
+                (None | Some(""), _) => "a key must be text".to_owned(),
+                (Some(name), _) if !seen.insert(name) => format!("{name} is given twice"),
+                (Some("<<"), _) if !node.entries().contains_key("<<") => {
+                    value.items().unwrap_or(std::slice::from_ref(value)).iter().for_each(|merged| self.check_keys(merged, fields));
+                    continue;
+                }
+                (Some(name), Some(fields)) if fields.iter().all(|field| field.name != name) => {
+                    format!("unknown field {name:?}; the fields are {}", Vec::from_iter(fields.iter().map(|field| field.name)).join(", "))
+                }
+                _ => continue,
+            };
+            self.mistakes.push((key.line, cause));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mistake_is_named_with_its_line() {
+        for (line, cause) in [
+            ("  nodes: 1", "unknown field"),
+            ("  <<: {nodes: 1}", "unknown field"),
+            ("  name: b", "given twice"),
+            ("- name: a", "same name"),
+            ("- keypair: a", "name is missing"),
+            ("  labels: {kube_tag: 1.30}", "in quotes"),
+            ("  labels: {a: b, a: c}", "given twice"),
+            ("  labels: [a=b]", "mapping"),
+            ("  keypair: !secret a", "tag"),
+            ("  keypair: “a”", "typographic"),
+            ("  keypair: #a", "no value"),
+            ("  node_count: 010", "integer"),
+            ("  node_count: 1.000", "integer"),
+            ("  master_lb_enabled: 'no'", "true or false"),
+        ] {
+            let mistakes = file(&format!("clusters:\n- name: a\n{line}\n")).unwrap_err();
+            assert!(matches!(&mistakes[..], [(3, message)] if message.contains(cause)), "{line}: {mistakes:?}");
+        }
+    }
+}
