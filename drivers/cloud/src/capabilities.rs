@@ -66,16 +66,13 @@ pub fn check_node_labels(group: &NodeGroup) -> Result<(), String> {
 }
 
 /// Fails if new servers for this many masters would lack the cluster's state.
-pub fn check_state_survives(Subject { cluster, template }: Subject<'_>, masters: u32) -> Result<(), String> {
+pub fn check_state_survives(Subject { cluster, template }: Subject<'_>, masters: u32, remedy: &str) -> Result<(), String> {
     // Three Kubernetes masters may be able to rejoin each other; the driver tells, before any node is touched.
     let etcd_survives = template.coe == KUBERNETES
         && (masters >= MIN_MASTERS || labels::ETCD_VOLUME_SIZE.given(&cluster.labels).is_some_and(|size| size != "0"));
     if masters > 0 && cluster.docker_volume_size.is_none() && !etcd_survives {
-        return Err(
-            "cannot upgrade: the cluster was created without docker_volume_size, so rebuilding its masters would erase its state; \
-                    create a new cluster instead"
-                .to_owned(),
-        );
+        let volumes = if template.coe == KUBERNETES { "docker_volume_size or etcd_volume_size" } else { "docker_volume_size" };
+        return Err(format!("cannot upgrade: without {volumes}, new masters would lack the cluster's state; {remedy}"));
     }
     Ok(())
 }

@@ -83,7 +83,7 @@ impl Capabilities for HeatCapabilities {
 
     fn check_upgrade(&self, subject: Subject<'_>, masters: u32) -> Result<(), String> {
         let is_stateful = Coe::of(&subject.template.coe).is_ok_and(|coe| coe.stateful);
-        if is_stateful { capabilities::check_state_survives(subject, masters) } else { Ok(()) }
+        if is_stateful { capabilities::check_state_survives(subject, masters, "create a new cluster instead") } else { Ok(()) }
     }
 
     fn check_master_replacement(&self, subject: Subject<'_>) -> Result<(), String> {

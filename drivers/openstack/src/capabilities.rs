@@ -136,9 +136,7 @@ impl Capabilities for OpenStackCapabilities {
     }
 
     fn check_upgrade(&self, subject: Subject<'_>, masters: u32) -> Result<(), String> {
-        let reason = "cannot upgrade: without docker_volume_size or etcd_volume_size, new masters would lack the cluster's state";
-        capabilities::check_state_survives(subject, masters)
-            .map_err(|_| format!("{reason}; go to three masters first, which needs master_lb_enabled"))
+        capabilities::check_state_survives(subject, masters, "go to three masters first, which needs master_lb_enabled")
     }
 
     fn check_template(&self, subject: Subject<'_>, to: &TemplateSpec) -> Result<(), String> {

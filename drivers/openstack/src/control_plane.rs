@@ -6,7 +6,7 @@
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use drivers_cloud::kubeadm::Options;
 use drivers_core::{DesiredCluster, Error};
-use labels::{API_SERVER_CERT_SANS, CONTROL_PLANE_PROFILING, KUBEAPI_OPTIONS, SECRETS_ENCRYPTION};
+use labels::{API_SERVER_CERT_SANS, KUBEAPI_OPTIONS, SECRETS_ENCRYPTION};
 use model::version::VERSIONED_SPECS;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -14,6 +14,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{
     kubelet_tls::{self, Level},
+    safe_default::{ENCRYPTION, NO_PROFILING},
     state::{Machine, Slot, State},
 };
 
@@ -49,13 +50,12 @@ impl ControlPlane {
             return Ok(None);
         }
         let (labels, is_own) = (&desired.spec.labels, names_own_provider(desired));
-        let chosen = SECRETS_ENCRYPTION.boolean(labels)?;
-        if is_own && chosen.is_some() {
+        if is_own && SECRETS_ENCRYPTION.boolean(labels)?.is_some() {
             return Err(SECRETS_ENCRYPTION.invalid(format_args!("empty while kubeapi_options has --{PROVIDER_FLAG}")).into());
         }
         Ok(Some(Self {
-            encrypts: chosen.unwrap_or(is_new(desired) && !is_own),
-            profiling: CONTROL_PLANE_PROFILING.boolean(labels)?.unwrap_or(!is_new(desired)),
+            encrypts: !is_own && ENCRYPTION.holds(desired)?,
+            profiling: !NO_PROFILING.holds(desired)?,
             verifies_kubelets: kubelet_tls::level(desired)? == Level::Verified,
             names: API_SERVER_CERT_SANS.list(labels)?.into_iter().map(str::to_owned).collect(),
         }))

@@ -3,14 +3,14 @@
 //! Add-ons are no part of it: masters take those from the cluster's API.
 
 use drivers_core::{DesiredCluster, Error};
-use labels::{CONTROL_PLANE_PROFILING, Change, KUBELET_CERTIFICATES, Label, Labels, SECRETS_ENCRYPTION};
+use labels::{Change, Labels};
 use model::{
     ledger::digest,
     nodegroup::{DEFAULT_MASTER, NodeGroup},
 };
 use serde_json::json;
 
-use super::resolve;
+use super::{resolve, safe_default::is_spelled_out};
 
 /// Returns the definition of a group's new nodes.
 pub(super) fn of(desired: &DesiredCluster, group: &NodeGroup) -> String {
@@ -30,19 +30,8 @@ pub(super) fn with_flavor(desired: &DesiredCluster, group: &NodeGroup, flavor: &
 /// Returns the labels that are set and have this effect. They are sorted by name, so the order of declarations changes no digest.
 fn defining<'a>(desired: &DesiredCluster, labels: &'a Labels, has_effect: impl Fn(Change) -> bool) -> Vec<(&'a str, &'a str)> {
     let declared = labels.keys().filter_map(|name| labels::find(name));
-    let own = declared.filter(|label| has_effect(label.change) && label.applies(desired.subject()) && !is_safe_default(desired, label));
+    let own = declared.filter(|label| has_effect(label.change) && label.applies(desired.subject()) && !is_spelled_out(desired, label));
     own.filter_map(|label| Some((label.name, label.given(labels)?))).collect()
-}
-
-/// Whether a label only spells out how the cluster's masters boot without it.
-fn is_safe_default(desired: &DesiredCluster, label: &Label) -> bool {
-    let labels = &desired.spec.labels;
-    let defaults = [
-        (SECRETS_ENCRYPTION, SECRETS_ENCRYPTION.is_on(labels)),
-        (CONTROL_PLANE_PROFILING, !CONTROL_PLANE_PROFILING.is_on(labels)),
-        (KUBELET_CERTIFICATES, KUBELET_CERTIFICATES.given(labels) == Some("verified")),
-    ];
-    desired.spec.created_version >= label.since && defaults.iter().any(|(own, is_default)| own.name == label.name && *is_default)
 }
 
 pub(super) fn of_masters(desired: &DesiredCluster) -> Result<String, Error> {

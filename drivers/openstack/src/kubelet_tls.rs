@@ -11,7 +11,10 @@ use drivers_cloud::kubeadm::Options;
 use drivers_core::{DesiredCluster, Error};
 use labels::{Flag, KUBEAPI_OPTIONS, KUBELET_CERTIFICATES, KUBELET_OPTIONS, Label};
 
-use super::state::{Machine, Slot, State};
+use super::{
+    safe_default::VERIFIED_KUBELETS,
+    state::{Machine, Slot, State},
+};
 
 /// The certificate and its key are in one file, so that a rotation replaces both at once.
 const FILE: &str = "serving.pem";
@@ -65,7 +68,7 @@ pub(super) fn level(desired: &DesiredCluster) -> Result<Level, Error> {
     match (KUBELET_CERTIFICATES.text(&desired.spec.labels)?, managed_by_user(desired)) {
         (Some(_), Some(flag)) => Err(KUBELET_CERTIFICATES.invalid(format_args!("empty while an option sets --{flag}")).into()),
         (Some("signed"), None) => Ok(Level::Signed),
-        (chosen, None) if chosen.is_some() || desired.spec.created_version >= KUBELET_CERTIFICATES.since => Ok(Level::Verified),
+        (_, None) if VERIFIED_KUBELETS.holds(desired)? => Ok(Level::Verified),
         _ => Ok(Level::Any),
     }
 }

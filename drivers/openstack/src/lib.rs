@@ -54,6 +54,7 @@ mod restorable;
 mod resync;
 mod root_ca;
 mod rotation;
+mod safe_default;
 pub mod scaling;
 mod script;
 mod settings;
@@ -427,6 +428,11 @@ impl Snapshots for OpenStack {
 impl Upkeep for OpenStack {
     async fn repair(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
         Box::pin(self.keep_up(epoch, cluster)).await
+    }
+
+    async fn repair_access(&self, epoch: u64, cluster: &DesiredCluster) -> Result<(), Error> {
+        let call = Box::pin(async { Box::pin(Step::load(self, epoch, cluster).await?.repair_access()).await });
+        with_timeout(limit::PROVISION, "respond to a check for drift", call).await
     }
 
     async fn condition(&self, epoch: Option<u64>, cluster: &DesiredCluster) -> Result<Option<Condition>, Error> {

@@ -119,7 +119,7 @@ impl<'a> Step<'a> {
     }
 
     /// Makes a pass as upkeep does, for an operation that waits for the API. That operation neither begins nor stores its settings.
-    async fn repair_drift(&mut self) -> Result<(), Error> {
+    pub(super) async fn repair_access(&mut self) -> Result<(), Error> {
         self.audit(false).await?;
         self.refuse_if_held()?;
         // Without a configuration, a pass deletes everything.
@@ -132,9 +132,6 @@ impl<'a> Step<'a> {
 
     /// Returns the cluster's records once the change is complete.
     pub(super) async fn run(mut self, mark: &Mark, edit: Edit<'_>) -> Result<Progress<State>, Error> {
-        if matches!(edit, Edit::Nodes(NodeEdit::AddSuccessors([]))) {
-            return Box::pin(self.repair_drift()).await.map(|()| Progress::Done(self.state));
-        }
         let (operation, purpose) =
             (mark.operation.to_string(), if matches!(edit, Edit::Create) { Purpose::Whole } else { Purpose::Change });
         self.take_over(&operation).await?;

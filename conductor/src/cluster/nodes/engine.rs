@@ -5,7 +5,7 @@
 use std::{sync::Arc, time::Duration};
 
 use drivers_core::{
-    DesiredCluster, Engine, Error, Mark, NodeEdit, ObservedNode,
+    DesiredCluster, Engine, Error, Mark, ObservedNode,
     engine::{Drain, NodeDrain, NodeReport},
 };
 use model::operation::Machine;
@@ -16,6 +16,13 @@ use crate::{cluster::job::Job, shared::Shared};
 
 /// The time that volumes get to detach from drained nodes. Deleting the server detaches the rest, but their pods then start minutes later.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// What a wait does while the cluster's API is unavailable.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnOutage {
+    Wait,
+    Repair,
+}
 
 /// Connects to the cluster's recorded endpoint, which a change of nodes does not move.
 pub(super) async fn connect(shared: &Shared, desired: &DesiredCluster, job: &Job) -> Result<Arc<dyn Engine>, Error> {
@@ -59,7 +66,12 @@ impl NodeChange<'_> {
     }
 
     /// Polls the engine until `problem` finds nothing in its report.
-    async fn await_no(&mut self, goal: String, problem: impl Fn(&NodeReport) -> Option<String>) -> Result<NodeReport, Error> {
+    async fn await_no(
+        &mut self,
+        goal: String,
+        on_outage: OnOutage,
+        problem: impl Fn(&NodeReport) -> Option<String>,
+    ) -> Result<NodeReport, Error> {
         let wait = Wait::for_readiness(self.desired, goal);
         loop {
             let reason = match self.report().await? {
@@ -67,6 +79,7 @@ impl NodeChange<'_> {
                     None => return Ok(report),
                     Some(reason) => reason,
                 },
+                Err(reason) if on_outage == OnOutage::Repair => self.repair_access().await.map(|()| reason)?,
                 Err(reason) => reason,
             };
             self.wait(&wait, &reason).await?;
@@ -75,16 +88,18 @@ impl NodeChange<'_> {
 
     /// Waits until the engine responds.
     pub(super) async fn await_report(&mut self) -> Result<NodeReport, Error> {
-        self.await_no("the cluster's API to respond".to_owned(), |_| None).await
+        self.await_no("the cluster's API to respond".to_owned(), OnOutage::Wait, |_| None).await
     }
 
-    /// Drift, such as a deleted rule, may hide the API, and upkeep rests during an operation. An empty edit repairs it too.
-    async fn repair_access(&self) {
-        if self.provisioner.upkeep().is_some()
-            && let Err(error) = self.provisioner.edit_nodes(self.mark, self.desired, NodeEdit::AddSuccessors(&[])).await
+    /// Drift, such as a deleted rule, may hide the API, and upkeep rests during an operation.
+    async fn repair_access(&mut self) -> Result<(), Error> {
+        self.pacer.renew().await?;
+        if let Some(upkeep) = self.provisioner.upkeep()
+            && let Err(error) = upkeep.repair_access(self.mark.epoch, self.desired).await
         {
             tracing::debug!(cluster = %self.desired.id, %error, "failed to check the cloud for drift");
         }
+        Ok(())
     }
 
     /// Waits until the API and all masters outside the batch are ready.
@@ -95,23 +110,14 @@ impl NodeChange<'_> {
             [] => "a healthy control plane".to_owned(),
             _ => format!("a healthy control plane before changing {}", survey::named(batch.iter().map(|machine| &machine.name))),
         };
-        let wait = Wait::for_readiness(self.desired, goal);
-        loop {
-            let report = self.report().await?;
-            if report.is_err() {
-                self.pacer.renew().await?;
-                self.repair_access().await;
-            }
-            let problem = |report| survey::api_problem(&report).or_else(|| survey::not_up(listed, &masters, &report, true));
-            let Some(reason) = report.map_or_else(Some, problem) else { return Ok(()) };
-            self.wait(&wait, &reason).await?;
-        }
+        let problem = |report: &NodeReport| survey::api_problem(report).or_else(|| survey::not_up(listed, &masters, report, true));
+        self.await_no(goal, OnOutage::Repair, problem).await.map(drop)
     }
 
     /// Waits until these nodes are ready.
     pub(super) async fn await_ready(&mut self, listed: &[ObservedNode], nodes: &[ObservedNode]) -> Result<(), Error> {
         if !nodes.is_empty() {
-            self.await_no(ready_goal(nodes), |report| survey::not_up(listed, nodes, report, true)).await?;
+            self.await_no(ready_goal(nodes), OnOutage::Wait, |report| survey::not_up(listed, nodes, report, true)).await?;
         }
         Ok(())
     }

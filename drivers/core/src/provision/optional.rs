@@ -73,6 +73,12 @@ pub trait Upkeep: Sync {
     /// has booted, and a late call is harmless. Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
     async fn repair(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Vec<String>, Error>;
 
+    /// Repairs drift that may hide the cluster's API from a waiting operation, and does not begin that operation. It may be called at
+    /// every poll. Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
+    async fn repair_access(&self, _epoch: u64, _cluster: &DesiredCluster) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Returns the provisioner's part of the cluster's health, without a call to the backend. `epoch` is set in the owner's polls.
     async fn condition(&self, epoch: Option<u64>, cluster: &DesiredCluster) -> Result<Option<Condition>, Error>;
 
