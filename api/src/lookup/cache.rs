@@ -52,7 +52,9 @@ impl Cache {
 
     /// Stores a result, unless the lookup was skipped or the request is about to outdate it.
     pub(super) fn insert(&self, token: &Secret, reference: &Reference<'_>, resolved: &Resolved) {
-        if *resolved != Resolved::Skipped && !matches!(reference, Reference::FreeFloatingIp(_)) {
+        // A user who is refused an unshared network has it shared, and retries.
+        let is_unshared = matches!(resolved, Resolved::ExtraNetwork { private_to: Some(_), .. });
+        if *resolved != Resolved::Skipped && !is_unshared && !matches!(reference, Reference::FreeFloatingIp(_)) {
             lock(&self.results).put(of(token, reference), (Instant::now(), resolved.clone()));
         }
     }

@@ -4,8 +4,8 @@ use labels::{Label, Labels};
 use model::driver::Setting;
 
 use super::{
-    reference::Reference,
-    suitability::{Candidate, check_extra_networks},
+    reference::{Reference, Resolved},
+    suitability::{Candidate, ExtraNetwork, check_cloud, check_extra_networks},
 };
 use crate::{error::Error, rest::call::Call};
 
@@ -31,12 +31,33 @@ pub(crate) async fn in_labels(
     setting: fn(&'static str) -> Setting<'static>,
     (old, new): (&Labels, &Labels),
 ) -> Result<(), Error> {
-    let Some(lookups) = &call.app.settings.lookups else { return Ok(()) };
+    let networks = resolve_added(call, candidate, setting, (old, new)).await?;
+    Box::pin(check_extra_networks(call, candidate, &networks)).await
+}
+
+/// Checks the labels of a new cluster with this many nodes, masters included, and that the cloud can serve it.
+///
+/// # Errors
+/// 400 with the first missing resource or obstacle.
+pub(crate) async fn in_new_cluster(call: &Call<'_>, candidate: Candidate<'_>, nodes: u32) -> Result<(), Error> {
+    let networks = resolve_added(call, candidate, Setting::Label, (&Labels::new(), &candidate.subject.cluster.labels)).await?;
+    Box::pin(check_cloud(call, candidate, &networks, nodes)).await
+}
+
+/// Returns the extra networks among the added resources.
+async fn resolve_added(
+    call: &Call<'_>,
+    candidate: Candidate<'_>,
+    setting: fn(&'static str) -> Setting<'static>,
+    (old, new): (&Labels, &Labels),
+) -> Result<Vec<ExtraNetwork>, Error> {
+    let Some(lookups) = &call.app.settings.lookups else { return Ok(Vec::new()) };
     let [known, mut added] =
         [old, new].map(|labels| references(labels, |label| labels::honours(candidate.driver, candidate.subject, setting(label.name))));
     added.retain(|reference| !known.contains(reference));
-    Box::pin(lookups.resolve(call.requester(), &added)).await?;
-    let networks =
-        Vec::from_iter(added.iter().filter_map(|added| if let Reference::ExtraNetwork(ident) = added { Some(*ident) } else { None }));
-    Box::pin(check_extra_networks(call, candidate, &networks)).await
+    let results = Box::pin(lookups.resolve(call.requester(), &added)).await?;
+    Ok(Vec::from_iter(added.iter().zip(results).filter_map(|(reference, resolved)| {
+        let Resolved::ExtraNetwork { id, private_to } = resolved else { return None };
+        Some(ExtraNetwork { ident: reference.ident().to_owned(), id, private_to })
+    })))
 }

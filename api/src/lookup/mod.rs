@@ -38,8 +38,8 @@ use self::{
     reference::{Reference, Resolved},
 };
 pub(crate) use self::{
-    labelled::in_labels,
-    suitability::{Candidate, check_cloud},
+    labelled::{in_labels, in_new_cluster},
+    suitability::Candidate,
 };
 use crate::error::Error;
 
@@ -62,7 +62,7 @@ pub struct Settings {
     pub wait: Duration,
     /// Whether settings that the cloud cannot serve are refused. Default: yes.
     pub check_cloud: bool,
-    /// Whether those checks assume Neutron's default policy for ports. Default: yes.
+    /// Whether those checks assume Neutron's default policy for ports, which also keeps them off others' unshared networks. Default: yes.
     pub default_port_policy: bool,
 }
 

@@ -2,6 +2,7 @@
 
 use model::{Class, cluster::skew::KubeVersion, lookup::Found};
 use openstack_client::{Collection, Session, glance, neutron, nova};
+use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
 use crate::{error::Error, rest::decode::fields::shortened};
@@ -57,6 +58,8 @@ pub(super) enum Resolved {
     Image { id: String, distro: String, kube_version: Option<KubeVersion>, has_keepalived: bool },
     /// A network, or a subnet with its address range.
     Network { id: String, range: Option<String> },
+    /// An extra network, with its project unless it is shared.
+    ExtraNetwork { id: String, private_to: Option<String> },
     /// A flavor with its root disk size in gigabytes, and its cores and megabytes of RAM.
     Flavor { id: String, disk: u64, size: (u64, u64) },
 }
@@ -65,7 +68,7 @@ impl Resolved {
     pub(super) fn id(&self) -> Option<String> {
         match self {
             Self::Skipped | Self::Exists => None,
-            Self::Image { id, .. } | Self::Network { id, .. } | Self::Flavor { id, .. } => Some(id.clone()),
+            Self::Image { id, .. } | Self::Network { id, .. } | Self::ExtraNetwork { id, .. } | Self::Flavor { id, .. } => Some(id.clone()),
         }
     }
 
@@ -170,7 +173,10 @@ impl Reference<'_> {
                 single(glance::images(session, ident).await?.into_iter().map(resolved))
             }
             Self::ExternalNetwork(ident) => there(neutron::external_networks(session, ident).await?),
-            Self::FixedNetwork(ident) | Self::ExtraNetwork(ident) => there(neutron::networks(session, ident).await?),
+            Self::FixedNetwork(ident) => there(neutron::networks(session, ident).await?),
+            Self::ExtraNetwork(ident) => {
+                single(Collection::NETWORKS.named(session, ident).await?.iter().filter_map(extra_network).map(Some))
+            }
             Self::FixedSubnet(ident) => there(neutron::subnets(session, ident).await?),
             Self::Zone(name) => exists(nova::zones(session).await?.iter().filter(|zone| zone == name)),
             Self::SecurityGroup(ident) => exists(Collection::SECURITY_GROUPS.named(session, ident).await?.iter()),
@@ -195,6 +201,11 @@ impl Reference<'_> {
             _ => Error::invalid(words),
         }
     }
+}
+
+fn extra_network(found: &Value) -> Option<Resolved> {
+    let private_to = found["project_id"].as_str().filter(|_| found["shared"] == false).map(str::to_owned);
+    Some(Resolved::ExtraNetwork { id: found["id"].as_str()?.to_owned(), private_to })
 }
 
 fn exists<T>(things: impl Iterator<Item = T>) -> Found<Option<Resolved>> {

@@ -83,7 +83,11 @@ pub(crate) async fn template(call: &Call<'_>, spec: &mut TemplateSpec, before: O
             match resolved {
                 Resolved::Image { distro: found, .. } => distro = Some(found),
                 Resolved::Flavor { disk: 0, .. } if root_volume(&spec.labels) == 0 => return Err(diskless(reference.ident())),
-                Resolved::Flavor { .. } | Resolved::Network { .. } | Resolved::Exists | Resolved::Skipped => {}
+                Resolved::Flavor { .. }
+                | Resolved::Network { .. }
+                | Resolved::ExtraNetwork { .. }
+                | Resolved::Exists
+                | Resolved::Skipped => {}
             }
         }
     }

@@ -42,6 +42,14 @@ pub(crate) struct Candidate<'a> {
     pub(crate) ranges: Option<ClusterRanges>,
 }
 
+/// A network that a label names as `ident`.
+pub(super) struct ExtraNetwork {
+    pub(super) ident: String,
+    pub(super) id: String,
+    /// Its project, unless it is shared.
+    pub(super) private_to: Option<String>,
+}
+
 /// A method that returns a text returns an obstacle.
 struct Survey<'a> {
     session: Session,
@@ -60,25 +68,26 @@ struct Survey<'a> {
 ///
 /// # Errors
 /// 400 with the first obstacle.
-pub(crate) async fn check_cloud(call: &Call<'_>, candidate: Candidate<'_>, nodes: u32) -> Result<(), Error> {
+pub(super) async fn check_cloud(call: &Call<'_>, candidate: Candidate<'_>, extra: &[ExtraNetwork], nodes: u32) -> Result<(), Error> {
     // Only the clusters of that driver have a version.
     if candidate.subject.cluster.created_version == 0 {
         return Ok(());
     }
     let Some(survey) = Survey::begin(call, candidate).await? else { return Ok(()) };
-    let mut checks = vec![survey.octavia().boxed(), survey.cinder().boxed(), survey.network().boxed(), survey.subnet().boxed()];
+    let mut checks = survey.extra_networks(extra);
+    checks.extend([survey.octavia().boxed(), survey.cinder().boxed(), survey.network().boxed(), survey.subnet().boxed()]);
     checks.extend([survey.room(nodes).boxed(), survey.ipv6().boxed(), survey.fixed_ip().boxed(), survey.floating_ip().boxed()]);
     survey.verdict(checks).await
 }
 
 /// # Errors
 /// 400 if the cluster's workers could not use one of these networks.
-pub(super) async fn check_extra_networks(call: &Call<'_>, candidate: Candidate<'_>, idents: &[&str]) -> Result<(), Error> {
-    if idents.is_empty() {
+pub(super) async fn check_extra_networks(call: &Call<'_>, candidate: Candidate<'_>, extra: &[ExtraNetwork]) -> Result<(), Error> {
+    if extra.is_empty() {
         return Ok(());
     }
     let Some(survey) = Survey::begin(call, candidate).await? else { return Ok(()) };
-    survey.verdict(Vec::from_iter(idents.iter().map(|ident| survey.extra_network(ident).boxed()))).await
+    survey.verdict(survey.extra_networks(extra)).await
 }
 
 fn range_of(subnet: &Value) -> Option<Cidr> {
@@ -114,6 +123,7 @@ impl<'a> Survey<'a> {
         label.given(&self.subject.cluster.labels).filter(|_| label.applies(self.subject))
     }
 
+    /// The driver `openstack` always works in the cluster's project. `tenant_projects` is a setting of `heat`, which gets no survey.
     fn owns(&self, resource: &Value) -> Option<bool> {
         Some(resource["project_id"].as_str()? == self.project)
     }
@@ -168,13 +178,17 @@ impl<'a> Survey<'a> {
         Some("floating IPs need a router on fixed_network; add one, or do without them".to_owned())
     }
 
-    async fn extra_network(&self, ident: &str) -> Option<String> {
-        let (found, name) = (Collection::NETWORKS.named(&self.session, ident).await.ok()?.pop()?, shortened(ident));
-        if self.has_default_policy && found["shared"] == false && !self.owns(&found)? {
+    fn extra_networks<'s>(&'s self, extra: &'s [ExtraNetwork]) -> Vec<BoxFuture<'s, Option<String>>> {
+        Vec::from_iter(extra.iter().map(|network| self.extra_network(network).boxed()))
+    }
+
+    async fn extra_network(&self, extra: &ExtraNetwork) -> Option<String> {
+        let name = shortened(&extra.ident);
+        if self.has_default_policy && extra.private_to.as_deref().is_some_and(|owner| owner != self.project) {
             return Some(format!("the extra network {name} belongs to another project, and is not shared ({POLICY_REMEDY})"));
         }
         let own = [self.range_of_nodes().await, Some(self.ranges?.pods.1), Some(self.ranges?.services.1)];
-        Subnets::of(&self.session, found["id"].as_str()?).await.ok()?.ipv4().filter_map(range_of).find_map(|range| {
+        Subnets::of(&self.session, &extra.id).await.ok()?.ipv4().filter_map(range_of).find_map(|range| {
             let taken = own.into_iter().flatten().find(|own| network::overlap(*own, range))?;
             Some(format!("the subnet {range} of the extra network {name} overlaps the cluster's range {taken}"))
         })

@@ -22,13 +22,13 @@ use crate::{
 
 const SERVICES: [Service; 3] = [Service::Nova, Service::Glance, Service::Neutron];
 
-struct Fixture {
-    cloud: Backend,
-    server: Server,
+pub(crate) struct Fixture {
+    pub(crate) cloud: Backend,
+    pub(crate) server: Server,
 }
 
 /// A member in front of a cloud.
-async fn bed(settings: LookupSettings, takes: Duration) -> Fixture {
+pub(crate) async fn bed(settings: LookupSettings, takes: Duration) -> Fixture {
     bed_with(settings, takes, |_| {}).await
 }
 
@@ -71,26 +71,26 @@ fn populate(cloud: &mut FakeCloud) {
 }
 
 /// A member without a lookup cache.
-async fn forgetful() -> Fixture {
+pub(crate) async fn forgetful() -> Fixture {
     bed(LookupSettings { cache_ttl: Duration::ZERO, ..LookupSettings::default() }, Duration::ZERO).await
 }
 
 /// A template whose references all exist, with some fields overridden.
-fn template(changes: Value) -> String {
+pub(crate) fn template(changes: Value) -> String {
     let mut template = json!({ "name": "web", "coe": "swarm", "image_id": "atomic", "external_network_id": "public", "flavor_id": "small",
         "master_flavor_id": "1", "fixed_network": "inner", "fixed_subnet": "range", "keypair_id": "ops" });
     template.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
     template.to_string()
 }
 
-fn cluster(changes: Value) -> String {
+pub(crate) fn cluster(changes: Value) -> String {
     let mut cluster = json!({ "name": "c", "cluster_template_id": "web" });
     cluster.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
     cluster.to_string()
 }
 
 impl Fixture {
-    fn resources<T>(&self, kind: &'static str, access: impl FnOnce(&mut Vec<Value>) -> T) -> T {
+    pub(crate) fn resources<T>(&self, kind: &'static str, access: impl FnOnce(&mut Vec<Value>) -> T) -> T {
         self.cloud.cloud(|cloud| access(cloud.resources.all(kind)))
     }
 
@@ -99,7 +99,7 @@ impl Fixture {
         self.cloud.cloud(|cloud| cloud.faults.take_requests()).into_iter().filter(|request| request.service != Service::Keystone).collect()
     }
 
-    fn asked(&self) -> Vec<String> {
+    pub(crate) fn asked(&self) -> Vec<String> {
         self.lookups().into_iter().map(|request| request.line).collect()
     }
 
@@ -114,7 +114,7 @@ impl Fixture {
 
 /// Asserts that the response has this status and mentions `word`.
 #[track_caller]
-fn refused(answer: Answer, status: u16, word: &str) {
+pub(crate) fn refused(answer: Answer, status: u16, word: &str) {
     let answer = answer.is(status);
     let detail = answer.json()["errors"][0]["detail"].as_str().unwrap_or_default().to_owned();
     assert!(detail.contains(word), "{word}: {detail}");
@@ -131,94 +131,12 @@ async fn existing_resources_are_accepted_and_image_sets_the_distro() {
 }
 
 /// Puts the template's subnet into its network.
-fn place_subnet(bed: &Fixture) {
+pub(crate) fn place_subnet(bed: &Fixture) {
     bed.cloud.cloud(|cloud| {
         let network = cloud.resources.list("networks").iter().find(|network| network["name"] == "inner").unwrap()["id"].clone();
         let subnet = &mut cloud.resources.all("subnets")[0];
         (subnet["network_id"], subnet["cidr"], subnet["gateway_ip"]) = (network, "192.0.2.0/24".into(), "192.0.2.1".into());
     });
-}
-
-#[tokio::test]
-async fn a_cluster_that_the_cloud_cannot_serve_is_refused_with_the_cause() {
-    let mut bed = forgetful().await;
-    bed.server = with_driver(bed.server, "openstack").await;
-    let post = async |path: &str, body: &str| bed.server.post(path, body).at("1.14").send().await;
-    let create = async |labels: Value| post("/v1/clusters", &cluster(json!({"labels": labels}))).await;
-    let body = template(json!({"coe": "kubernetes", "driver": "openstack", "master_lb_enabled": true, "keypair_id": null}));
-    post("/v1/clustertemplates", &body).await.is(201);
-    refused(create(json!({})).await, 400, "0 IPv4 subnets");
-    place_subnet(&bed);
-    bed.resources("subnetpools", |all| {
-        all.push(json!({"name": "narrow", "ip_version": 6, "min_prefixlen": "80"}));
-        all.push(json!({"name": "pods", "ip_version": 6, "prefixes": ["fd00:10:100::/56"]}));
-    });
-    let own =
-        json!({"name": "own", "coe": "kubernetes", "driver": "openstack", "keypair_id": null, "fixed_network": null, "fixed_subnet": null});
-    post("/v1/clustertemplates", &template(own)).await.is(201);
-    for (pool, cause) in [("narrow", "gives a /64"), ("pods", "outside the nodes' subnet")] {
-        let body = cluster(json!({"cluster_template_id": "own", "labels": {"dual_stack": "true", "fixed_subnet_ipv6_pool": pool}}));
-        refused(post("/v1/clusters", &body).await, 400, cause);
-    }
-    bed.resources("floatingips", |all| all.push(json!({"id": "f", "floating_ip_address": "203.0.113.9", "floating_network_id": "far"})));
-    bed.resources("providers", |all| all.push(json!({"name": "amphora"})));
-    bed.resources("networks", |all| all.iter_mut().for_each(|network| network["project_id"] = "operator".into()));
-    for (labels, cause) in [
-        (json!({"octavia_provider": "ovn"}), "this cloud's: amphora"),
-        (json!({"master_lb_type": "keepalived"}), "keepalived=true"),
-        (json!({"api_server_fixed_ip": "192.0.2.1"}), "in use"),
-        (json!({"api_server_floating_ip": "203.0.113.9"}), "template's external network"),
-        (json!({"extra_network_names": "inner"}), "overlaps the cluster's range"),
-        (json!({"dual_stack": "true"}), "one IPv6 subnet"),
-        (json!({"port_security": "false"}), "turn port security off"),
-    ] {
-        refused(create(labels).await, 400, cause);
-    }
-    bed.cloud.cloud(|cloud| cloud.catalog.retain(|endpoint| ![Service::Octavia, Service::Cinder].contains(&endpoint.service)));
-    bed.resources("images", |all| all.iter_mut().for_each(|image| image["keepalived"] = "True".into()));
-    refused(create(json!({})).await, 400, "master_lb_type=keepalived");
-    refused(create(json!({"master_lb_type": "keepalived", "etcd_volume_size": "1"})).await, 400, "needs Cinder");
-    refused(create(json!({"master_lb_type": "keepalived"})).await, 400, "allowed address pairs");
-    bed.resources("networks", |all| all.iter_mut().for_each(|network| network["port_security_enabled"] = false.into()));
-    refused(create(json!({"master_lb_type": "keepalived"})).await, 400, "has no port security");
-    create(json!({"master_lb_type": "keepalived", "port_security": "false"})).await.is(202);
-}
-
-#[tokio::test]
-async fn each_check_of_the_cloud_follows_its_setting() {
-    let pools = json!([{"start": "192.0.2.2", "end": "192.0.2.2"}]);
-    let obstacles = [
-        ("networks", json!({"project_id": "operator", "shared": false}), "is not shared", true),
-        ("networks", json!({"project_id": "operator", "port_security_enabled": false}), "has no port security", true),
-        ("subnets", json!({"allocation_pools": pools}), "1 of the 2 addresses", false),
-        ("ports", json!({"device_owner": "compute:nova"}), "need a router", false),
-    ];
-    for (check_cloud, default_port_policy) in [(true, true), (true, false), (false, true)] {
-        let mut bed = bed(LookupSettings { check_cloud, default_port_policy, ..LookupSettings::default() }, Duration::ZERO).await;
-        bed.server = with_driver(bed.server, "openstack").await;
-        let post = async |path: &str, body: &str| bed.server.post(path, body).at("1.14").send().await;
-        let body = template(json!({"coe": "kubernetes", "driver": "openstack", "floating_ip_enabled": true, "keypair_id": null}));
-        place_subnet(&bed);
-        let project = post("/v1/clustertemplates", &body).await.is(201).json()["project_id"].clone();
-        bed.resources("subnets", |all| all[0]["project_id"] = project);
-        bed.resources("ports", |all| {
-            all.push(json!({"id": "r", "network_id": "n2", "device_owner": "network:ha_router_replicated_interface"}))
-        });
-        post("/v1/clusters", &cluster(json!({}))).await.is(202);
-        for (kind, fields, cause, is_of_policy) in &obstacles {
-            let before = bed.resources(kind, |all| all.clone());
-            bed.resources(kind, |all| {
-                all.iter_mut().for_each(|one| one.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone()))
-            });
-            let response = post("/v1/clusters", &cluster(json!({}))).await;
-            if check_cloud && (default_port_policy || !is_of_policy) {
-                refused(response, 400, cause);
-            } else {
-                response.is(202);
-            }
-            bed.resources(kind, |all| *all = before);
-        }
-    }
 }
 
 #[tokio::test]
@@ -243,18 +161,11 @@ async fn a_label_that_names_a_missing_resource_is_refused_in_creations_changes_a
     }
     post("/v1/clusters", &cluster(json!({"labels": {"availability_zones": "nova", "api_server_fixed_ip": "192.0.2.9"}}))).await.is(202);
     settled(&bed.server, "/v1/clusters/c", "CREATE_COMPLETE").await;
-    bed.resources("networks", |all| all.push(json!({"id": "n5", "name": "foreign", "project_id": "operator", "shared": false})));
-    let unsuitable = [("extra_network_names", "inner", "overlaps"), ("extra_network_names", "foreign", "not shared")];
-    for (name, value, cause) in of_groups.map(|(name, value)| (name, value, "moon")).into_iter().chain(unsuitable) {
+    for (name, value) in of_groups {
         let patch = json!([{"op": "add", "path": format!("/labels/{name}"), "value": value}]);
-        refused(bed.server.patch("/v1/clusters/c", &patch.to_string()).send().await, 400, cause);
-        refused(post("/v1/clusters/c/nodegroups", &json!({"name": "g", "labels": {name: value}}).to_string()).await, 400, cause);
+        refused(bed.server.patch("/v1/clusters/c", &patch.to_string()).send().await, 400, "moon");
+        refused(post("/v1/clusters/c/nodegroups", &json!({"name": "g", "labels": {name: value}}).to_string()).await, 400, "moon");
     }
-    // The cluster's project counts, not the administrator's.
-    bed.cloud.cloud(|cloud| cloud.identity.add_token("root", fake::describe_token("root", fake::Scope::Project("operator"), cloud::ADMIN)));
-    let path = format!("/v1/clusters/{}", bed.server.get("/v1/clusters/c").send().await.json()["uuid"].as_str().unwrap());
-    let patch = json!([{"op": "add", "path": "/labels/extra_network_names", "value": "foreign"}]);
-    refused(bed.server.patch(&path, &patch.to_string()).as_("root").send().await, 400, "not shared");
 }
 
 #[tokio::test]

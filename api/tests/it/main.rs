@@ -41,6 +41,7 @@ mod secret_leaks;
 mod server;
 mod services;
 mod several;
+mod suitability;
 mod templates;
 mod tenants;
 mod trusts;

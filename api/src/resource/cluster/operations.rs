@@ -7,7 +7,7 @@ use model::{
     cluster::{Cluster, ClusterSpec, change::Target, query, resolved::ResolvedIds},
     command::{ClusterCreate, ClusterDelete, ClusterUpdate},
     defaults,
-    driver::{Setting, Subject},
+    driver::Subject,
     id::{ClusterId, NodeGroupId, OperationId},
     nodegroup, operation,
     template::{self, Template},
@@ -163,8 +163,7 @@ async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateReques
     facts.subnet.as_ref().map_or(Ok(()), |range| admission::fixed_subnet(call, &command.driver, subject, range))?;
     facts.check_master_image(&command.spec)?;
     let candidate = lookup::Candidate { ids: Some(&facts.ids), ..admission::candidate(call, &details.cluster, subject) };
-    lookup::in_labels(call, candidate, Setting::Label, (&labels::Labels::new(), &command.spec.labels)).await?;
-    Box::pin(lookup::check_cloud(call, candidate, command.node_count.saturating_add(command.master_count))).await?;
+    Box::pin(lookup::in_new_cluster(call, candidate, command.node_count.saturating_add(command.master_count))).await?;
     trust::check_caller(call, command.secrets.as_ref()).await?;
     if driver::creates_servers(call, &command.driver) && facts.ids != ResolvedIds::default() {
         command.resolved = Some(Box::new(facts.ids));
