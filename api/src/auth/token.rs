@@ -9,13 +9,13 @@
 //! ```
 //! Tokens are stored and looked up by their SHA-256, so lookup timing reveals nothing about them.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use rustc_hash::FxHashMap;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 
-use super::Caller;
+use super::{Caller, policy::Policy};
 
 /// The longest accepted token, in bytes.
 const TOKEN_MAX: usize = 8 * 1024;
@@ -109,6 +109,13 @@ impl Tokens {
         self.callers.get(&digest(token)).cloned()
     }
 
+    /// Returns the roles that have no effect: they imply no other role, and no rule of `policy` names them.
+    pub fn unknown_roles(&self, policy: &Policy) -> BTreeSet<&str> {
+        let implies = |role: &str| Caller { roles: vec![role.to_owned()], ..Caller::default() }.with_implied_roles().has("reader");
+        let roles = self.callers.values().flat_map(|caller| &caller.roles).map(String::as_str);
+        roles.filter(|role| !role.is_empty() && !implies(role) && !policy.names_role(role)).collect()
+    }
+
     /// Returns the number of tokens.
     pub fn len(&self) -> usize {
         self.callers.len()
@@ -172,6 +179,15 @@ mod tests {
         for (token, given) in [("secret ", "'member, audit'"), ("\tsecret\n", "'member ', ' audit'")] {
             assert_eq!(roles(token, given), clean, "{token:?} {given}");
         }
+    }
+
+    #[test]
+    fn a_role_is_unknown_unless_it_is_built_in_or_in_the_policy() {
+        let tokens =
+            Tokens::parse("[[token]]\ntoken='a'\nproject_id='p'\nuser_id='u'\nroles=['Manager', 'membr', 'audit', 'ops']").unwrap();
+        assert_eq!(Vec::from_iter(tokens.unknown_roles(&Policy::default())), ["audit", "membr", "ops"]);
+        let policy = Policy::with_file("cluster:get: role:Audit or not roles:ops").unwrap();
+        assert_eq!(Vec::from_iter(tokens.unknown_roles(&policy)), ["membr"]);
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Checks that Keystone accepts the service credentials and lets them validate tokens. Without Keystone, checks the token file.
 
-use std::sync::Arc;
+use std::{path::Path, sync::Arc};
 
+use api::Tokens;
 use openstack_client::{Error, Granted, Session, Token};
 
 use super::Finding;
@@ -46,7 +47,17 @@ pub(super) fn tokens(config: &config::Api) -> Finding {
             let found = format!("{} contains no token, so every request is rejected", file.display());
             Finding::note(CHECK, found, "add a token; `jeroboam config defaults` shows the format")
         }
-        (Some(file), Ok(_)) => Finding::good(CHECK, format!("static tokens are read from {}", file.display())),
+        (Some(file), Ok(tokens)) => token_roles(file, &tokens, config.policy.as_deref()),
         (Some(_), Err(error)) => Finding::fail(CHECK, error, "correct the file; `jeroboam config defaults` shows its format"),
     }
+}
+
+/// The user of a misspelt role sees only a 403. An invalid policy is another check's finding.
+fn token_roles(file: &Path, tokens: &Tokens, policy: Option<&Path>) -> Finding {
+    let unknown = Vec::from_iter(identity::rules(policy).map(|policy| tokens.unknown_roles(&policy)).unwrap_or_default());
+    if unknown.is_empty() {
+        return Finding::good(CHECK, format!("static tokens are read from {}", file.display()));
+    }
+    let found = format!("{} has roles that no policy rule names: {}", file.display(), unknown.join(", "));
+    Finding::note(CHECK, found, "use admin, manager, member, reader, or a role that api.policy names")
 }

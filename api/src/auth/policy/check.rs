@@ -108,6 +108,16 @@ pub(super) struct Context<'a> {
 }
 
 impl Check {
+    pub(super) fn names_role(&self, role: &str) -> bool {
+        match self {
+            Self::All(checks) | Self::Any(checks) => checks.iter().any(|check| check.names_role(role)),
+            Self::Not(check) => check.names_role(role),
+            Self::Role(name) => name.to_string().eq_ignore_ascii_case(role),
+            Self::Caller(path, name) => *path == ["roles"] && name.to_string() == role,
+            Self::Always | Self::Never | Self::Rule(_) | Self::Literal(..) => false,
+        }
+    }
+
     /// Evaluates the check. Returns `None` if the result depends on unknown target values. `depth` bounds nested rule references.
     pub(super) fn holds(&self, context: &Context<'_>, depth: usize) -> Option<bool> {
         match self {

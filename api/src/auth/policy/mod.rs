@@ -115,6 +115,11 @@ impl Policy {
         check::is_admin(&self.rules, caller)
     }
 
+    /// Whether any rule tests for `role` by name.
+    pub(super) fn names_role(&self, role: &str) -> bool {
+        self.rules.values().any(|check| check.names_role(role))
+    }
+
     /// Returns the effective rules and their checks, sorted by name.
     pub fn rules(&self) -> impl Iterator<Item = (&str, String)> {
         BTreeMap::from_iter(&self.rules).into_iter().map(|(name, check)| (name.as_str(), check.to_string()))
