@@ -10,7 +10,7 @@ use std::{
 use clap::Args;
 use http::Method;
 use jiff::{SignedDuration, Timestamp};
-use openstack_client::{Limits, Profile};
+use openstack_client::Limits;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
@@ -18,7 +18,7 @@ use uuid::Uuid;
 use crate::{
     Error, Selection,
     api::{self, convert},
-    environment,
+    login,
     output::Output,
 };
 
@@ -63,7 +63,8 @@ fn store(file: &Path, credential: &Value) -> io::Result<()> {
 impl Credential {
     /// Each login has its own file. A password is left out of the name, because its digest could be searched.
     fn cache_file(&self, selection: &dyn Selection) -> Option<PathBuf> {
-        let mut login = Vec::from_iter(environment().filter(|(name, _)| name.starts_with("OS_") && name != "OS_PASSWORD"));
+        let mut login =
+            Vec::from_iter(login::variables(selection).into_iter().filter(|(name, _)| name.starts_with("OS_") && name != "OS_PASSWORD"));
         login.sort();
         let name =
             data_encoding::HEXLOWER.encode(&Sha256::digest(json!([login, selection.cloud_name(), self.role, self.lifetime]).to_string()));
@@ -77,7 +78,7 @@ impl Credential {
             return self.output.print(&credential, &format!("{credential}\n"));
         }
         let missing = || Error::Usage("there is no login to the cloud; set OS_CLOUD or the other OS_* variables".to_owned());
-        let profile = Profile::find(selection.cloud_name(), &environment().collect()).map_err(convert)?.ok_or_else(missing)?;
+        let profile = login::profile(selection.cloud_name(), &login::variables(selection))?.ok_or_else(missing)?;
         let session = profile.service_session(Limits::default(), &api::OPTION_TYPES).map_err(convert)?;
         let (path, body) = (format!("/clusters/{}/credentials", self.cluster), json!({"role": self.role, "lifetime": self.lifetime}));
         let response =

@@ -7,8 +7,11 @@ pub mod commands;
 pub mod completion;
 pub mod credential;
 pub mod dev_servers;
+pub mod hint;
+pub mod login;
 pub mod output;
 pub mod table;
+mod terminal;
 
 use std::path::{Path, PathBuf};
 
@@ -45,6 +48,14 @@ impl Error {
 pub trait Selection {
     /// The value of `--os-cloud`.
     fn cloud_name(&self) -> Option<&str>;
+
+    /// The value of `--os-region-name`.
+    fn region_name(&self) -> Option<&str>;
+
+    /// Whether there is a member's configuration, which a command ignores if it has a URL or a cloud's name.
+    fn has_configuration(&self) -> bool {
+        false
+    }
 
     /// Whether there are flags that contradict `--url`.
     fn has_member_flags(&self) -> bool {

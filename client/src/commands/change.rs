@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::json;
 
-use super::{Client, Resolved, progress::Progress, render};
+use super::{Client, Resolved, progress::Progress, render, warnings};
 use crate::{
     Error,
     api::{Request, printable},
@@ -39,6 +39,7 @@ impl Wait {
     fn finish(&self, client: &Client, cluster: &Resolved, request: &Request) -> Result<(), Error> {
         let Resolved { uuid, name, .. } = cluster;
         if !self.wait {
+            warnings::of_request(&client.api, uuid, cluster.index, request);
             let text = format!("cluster {name}: the request is accepted; `jeroboam cluster wait {uuid}` shows its progress\n");
             return client.output.print(&json!({"cluster": uuid}), &text);
         }
@@ -54,7 +55,7 @@ pub(crate) struct Change {
     wait: Wait,
     /// Change nothing; check the request, and list the servers that it would create, replace and delete
     #[arg(long, conflicts_with = "wait")]
-    plan: bool,
+    pub(super) plan: bool,
 }
 
 impl Change {

@@ -7,23 +7,27 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{
-    Client,
+    Client, Resolved,
     access::Access,
     change::{Change, DEFAULT_TIMEOUT, Wait},
+    confirm::{self, Consent},
     events::Events,
     fields::{self, Pair, Patch, parse_pair},
     operation::Operation,
     progress::Progress,
     render,
     snapshot::Snapshot,
+    warnings,
 };
 use crate::{Error, api::Request, parse_duration};
 
 const CLUSTERS: &str = "clusters";
+const COLUMNS: [&str; 7] = ["name", "status", "health_status", "master_count", "node_count", "uuid", "project_id"];
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Cluster {
-    /// List the project's clusters
+    /// List the project's clusters, or as an administrator those of all projects
+    #[command(visible_alias = "ls")]
     List {
         /// Only those with this name; a trailing * matches any text
         #[arg(long)]
@@ -68,12 +72,8 @@ pub(crate) enum Cluster {
         rollout: Rollout,
     },
     /// Delete a cluster, with its containers and snapshots
-    Delete {
-        #[command(flatten)]
-        target: Named,
-        #[command(flatten)]
-        wait: Wait,
-    },
+    #[command(visible_alias = "rm")]
+    Delete(Delete),
     /// Show the progress until a cluster is idle or deleted, and fail if its last change has failed
     Wait {
         #[command(flatten)]
@@ -177,14 +177,16 @@ pub(crate) struct Create {
     /// The SSH key pair [default: the template's]
     #[arg(long)]
     keypair: Option<String>,
-    /// Set a label, in addition to the template's
-    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
+    /// Set labels, in addition to the template's
+    #[arg(long, alias = "labels", value_name = "KEY=VALUE[,…]", value_parser = parse_pair)]
     label: Vec<Pair>,
     /// Set any other field of the API, as in fixed_network=private
     #[arg(long, value_name = "FIELD=VALUE", value_parser = parse_pair)]
     field: Vec<Pair>,
     #[command(flatten)]
     change: Change,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 impl Create {
@@ -194,7 +196,38 @@ impl Create {
             "flavor_id": self.flavor, "master_flavor_id": self.master_flavor, "keypair": self.keypair,
         });
         let body = fields::with_merged_labels(fields::extend(body, &self.field)?, &self.label)?;
+        if confirm::warn_if_used(&client.api, CLUSTERS, &self.name) && !self.change.plan {
+            self.consent.ask("Create another?")?;
+        }
         self.change.create(client, &self.name, Request::new(Method::POST, &[CLUSTERS])?.json(body))
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Delete {
+    #[command(flatten)]
+    target: Named,
+    #[command(flatten)]
+    wait: Wait,
+    /// Change nothing; show the cluster that would be deleted, and its project. Your right to delete it is not checked
+    #[arg(long, conflicts_with = "wait")]
+    plan: bool,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+impl Delete {
+    fn run(&self, client: &Client) -> Result<(), Error> {
+        let found = client.api.send(&Request::get(&[CLUSTERS, &self.target.cluster])?)?;
+        // The API has no dry run for the deletion of one cluster.
+        if self.plan {
+            let table = render::list(std::slice::from_ref(&found.body), &COLUMNS);
+            let text = format!("{table}\nThis cluster would be deleted, with its containers and snapshots.\nNothing was changed.\n");
+            return client.output.print(&json!({"dry_run": true, "cluster": found.body}), &text);
+        }
+        let (cluster, project) = (Resolved::new(&found.body, found.index)?, render::inline(&found.body["project_id"]));
+        self.consent.ask(&format!("Delete cluster {} of project {project}, with its containers and snapshots?", cluster.name))?;
+        self.wait.submit(client, &cluster, &Request::new(Method::DELETE, &[CLUSTERS, &cluster.uuid])?)
     }
 }
 
@@ -202,20 +235,32 @@ impl Cluster {
     pub(super) fn run(&self, client: &Client) -> Result<(), Error> {
         match self {
             Self::List { name, status } => {
-                let request = Request::get(&[CLUSTERS])?.query("name", name.as_ref()).query("status", status.as_ref());
-                client.list(&request, CLUSTERS, &["name", "status", "health_status", "master_count", "node_count", "uuid"])
+                let list = |path: &str| {
+                    let request = Request::raw(Method::GET, path.to_owned()).query("name", name.as_ref()).query("status", status.as_ref());
+                    client.list(&request, CLUSTERS, &COLUMNS)
+                };
+                // Only the details have the project, and a policy may forbid them.
+                match (!client.output.json).then(|| list("/clusters/detail")) {
+                    None | Some(Err(Error::Refused(_))) => list("/clusters"),
+                    Some(result) => result,
+                }
             }
-            Self::Show(Named { cluster }) => client.show(&Request::get(&[CLUSTERS, cluster])?),
+            Self::Show(Named { cluster }) => {
+                let cluster = client.api.send(&Request::get(&[CLUSTERS, cluster])?)?.body;
+                client.output.print(&cluster, &render::object(&cluster))?;
+                // Scripts poll with --json, and should not read all events each time.
+                if !client.output.json {
+                    warnings::of_cluster(&client.api, &render::inline(&cluster["uuid"]));
+                }
+                Ok(())
+            }
             Self::Create(create) => create.run(client),
             Self::Update { target, patch, rollout } => rollout.patch(client, &target.cluster, &[], patch),
             Self::Resize { target, resize, nodegroup } => resize.run(client, &target.cluster, nodegroup.as_deref()),
             Self::Upgrade { target, template, nodegroup, rollout } => {
                 rollout.act(client, &target.cluster, "upgrade", json!({"cluster_template": template, "nodegroup": nodegroup}))
             }
-            Self::Delete { target, wait } => {
-                let cluster = client.cluster(&target.cluster)?;
-                wait.submit(client, &cluster, &Request::new(Method::DELETE, &[CLUSTERS, &cluster.uuid])?)
-            }
+            Self::Delete(delete) => delete.run(client),
             Self::Wait { target, timeout } => {
                 let cluster = client.cluster_or_deleted(&target.cluster)?;
                 Progress::new(&client.api, &cluster, timeout.unwrap_or(DEFAULT_TIMEOUT)).of_cluster()?;

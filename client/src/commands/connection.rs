@@ -8,9 +8,9 @@ use openstack_client::Profile;
 use super::Client;
 use crate::{
     Error, Selection,
-    api::{Api, convert},
+    api::Api,
     dev_servers::{self, Entry},
-    environment,
+    login,
     output::Output,
     parse_duration,
 };
@@ -48,6 +48,9 @@ impl Connection {
         if !self.url.is_empty() && selection.has_member_flags() {
             return Err(Error::Usage("--url and JEROBOAM_URL cannot be combined with --data-dir or --set".to_owned()));
         }
+        if selection.has_configuration() && (!self.url.is_empty() || selection.cloud_name().is_some()) {
+            eprintln!("jeroboam: warning: --config (-c) and --set configure a member, and have no effect on this request");
+        }
         let api = match self.profile(selection)? {
             Some(profile) => Api::new(&profile, &self.url, self.retry_for)?,
             None => {
@@ -62,12 +65,13 @@ impl Connection {
         if self.url.is_empty() && selection.data_dir()?.is_some() {
             return Ok(None);
         }
-        let mut variables: openstack_client::Environment = environment().filter(|(_, value)| !value.is_empty()).collect();
+        let mut variables = login::variables(selection);
+        variables.retain(|_, value| !value.is_empty());
         let has_keystone = selection.cloud_name().is_some() || ["OS_CLOUD", "OS_AUTH_URL"].iter().any(|name| variables.contains_key(*name));
         if let Some(url) = self.url.first().filter(|_| !has_keystone) {
             variables.insert("OS_ENDPOINT".to_owned(), url.clone());
         }
-        Profile::find(selection.cloud_name(), &variables).map_err(convert)
+        login::profile(selection.cloud_name(), &variables)
     }
 
     fn dev_server(&self, selection: &dyn Selection) -> Result<Entry, Error> {

@@ -34,7 +34,7 @@ pub(super) fn dictionary(pairs: &[Pair]) -> Result<Value, Error> {
 /// Adds labels to a new object. Unlike by Magnum's default, it keeps those that it inherits.
 pub(super) fn with_merged_labels(mut object: Value, labels: &[Pair]) -> Result<Value, Error> {
     if !labels.is_empty() {
-        if !std::mem::replace(&mut object["labels"], dictionary(labels)?).is_null() {
+        if !std::mem::replace(&mut object["labels"], dictionary(&super::labels::split(labels))?).is_null() {
             return Err(given_twice("labels"));
         }
         object["merge_labels"] = object.get("merge_labels").cloned().unwrap_or(true.into());

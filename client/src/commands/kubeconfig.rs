@@ -11,7 +11,11 @@ use input::yaml;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
+use super::render::inline;
 use crate::Error;
+
+/// The extension of a cluster's entry that holds its UUID and project. kubectl keeps it.
+const EXTENSION: &str = "jeroboam";
 
 /// Returns a file with `text` beside `path`, which only this user can read.
 fn stage(path: &Path, text: &str) -> std::io::Result<NamedTempFile> {
@@ -32,8 +36,43 @@ pub(super) fn default_path() -> Result<PathBuf, Error> {
     path.ok_or_else(|| Error::Usage("neither KUBECONFIG nor HOME is set; give --file".to_owned()))
 }
 
-/// Adds a cluster's kubeconfig to a file under the name `context`, and makes that current. All other entries stay.
-pub(super) fn merge(path: &Path, new: &Value, context: &str) -> Result<(), Error> {
+/// The cluster that a kubeconfig is for.
+pub(super) struct Origin<'a> {
+    /// As the API shows it.
+    pub(super) cluster: &'a Value,
+    /// Whether the project's cluster with this UUID is gone.
+    pub(super) is_deleted: &'a dyn Fn(&str) -> bool,
+}
+
+impl Origin<'_> {
+    /// Whether the entry `old` is for this cluster, or for a deleted one of its project.
+    fn replaces(&self, old: &Value, new: &Value) -> bool {
+        let Some(mark) = named(&old["extensions"], EXTENSION).map(|entry| &entry["extension"]) else {
+            // Earlier releases wrote no extension. The address alone proves nothing, because private networks overlap.
+            let key = if new["certificate-authority-data"].is_null() { "server" } else { "certificate-authority-data" };
+            return old[key] == new[key];
+        };
+        mark["uuid"] == self.cluster["uuid"]
+            || (mark["project_id"] == self.cluster["project_id"] && mark["uuid"].as_str().is_some_and(self.is_deleted))
+    }
+
+    /// Returns `name`, with the UUID if `file` uses the name for another cluster.
+    fn context(&self, file: &Value, new: &Value, name: &str) -> String {
+        let is_used = file["contexts"].as_array().into_iter().flatten().any(|entry| entry["context"]["cluster"] == name);
+        if !is_used || named(&file["clusters"], name).is_none_or(|old| self.replaces(&old["cluster"], new)) {
+            return name.to_owned();
+        }
+        eprintln!("jeroboam: warning: {name} is kept for another cluster; `kubectl config delete-context {name}` frees the name");
+        format!("{name}-{}", inline(&self.cluster["uuid"]))
+    }
+}
+
+fn named<'a>(list: &'a Value, name: &str) -> Option<&'a Value> {
+    list.as_array()?.iter().find(|entry| entry["name"] == name)
+}
+
+/// Adds a cluster's kubeconfig to a file as the current context, and returns the name that it has got. All other entries stay.
+pub(super) fn merge(path: &Path, new: &Value, name: &str, origin: &Origin<'_>) -> Result<String, Error> {
     let invalid = |reason: &dyn std::fmt::Display| Error::Usage(format!("{} was not changed: {reason}", path.display()));
     let failed = || Error::system(path.display().to_string());
     // A link stays one.
@@ -47,10 +86,17 @@ pub(super) fn merge(path: &Path, new: &Value, context: &str) -> Result<(), Error
     if merged["kind"] != "Config" && !(merged["kind"].is_null() && merged["clusters"].is_array()) {
         return Err(invalid(&"it is not a kubeconfig"));
     }
+    let context = origin.context(&merged, &new["clusters"][0]["cluster"], name);
+    let mut cluster = new["clusters"][0]["cluster"].as_object().cloned().unwrap_or_default();
+    let mark = json!({"uuid": origin.cluster["uuid"], "project_id": origin.cluster["project_id"]});
+    cluster.insert("extensions".to_owned(), json!([{"name": EXTENSION, "extension": mark}]));
+    // The namespace is the user's choice.
+    let mut settings = named(&merged["contexts"], &context).and_then(|old| old["context"].as_object().cloned()).unwrap_or_default();
+    settings.extend(["cluster", "user"].map(|key| (key.to_owned(), json!(context))));
     let entries = [
-        ("clusters", json!({"name": context, "cluster": new["clusters"][0]["cluster"]})),
+        ("clusters", json!({"name": context, "cluster": cluster})),
         ("users", json!({"name": context, "user": new["users"][0]["user"]})),
-        ("contexts", json!({"name": context, "context": {"cluster": context, "user": context}})),
+        ("contexts", json!({"name": context, "context": settings})),
     ];
     for (key, entry) in entries {
         let mut list = match merged[key].take() {
@@ -61,8 +107,11 @@ pub(super) fn merge(path: &Path, new: &Value, context: &str) -> Result<(), Error
         list.retain(|other| other["name"] != context);
         merged[key] = list.into_iter().chain([entry]).collect();
     }
-    merged["current-context"] = context.into();
-    stage(&target, &format!("{merged:#}\n")).and_then(|file| file.persist(&target).map(drop).map_err(|error| error.error)).map_err(failed())
+    merged["current-context"] = context.as_str().into();
+    stage(&target, &format!("{merged:#}\n"))
+        .and_then(|file| file.persist(&target).map(drop).map_err(|error| error.error))
+        .map_err(failed())?;
+    Ok(context)
 }
 
 /// Returns `None` for a file without a document.
@@ -117,9 +166,32 @@ mod tests {
     }
 
     #[test]
+    fn a_context_keeps_its_namespace_and_passes_only_to_a_successor() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("config");
+        let unmarked = "clusters: [{name: web, cluster: {server: a}}]\ncontexts: [{name: web, context: {cluster: web, namespace: shop}}]";
+        fs::write(&path, unmarked).unwrap();
+        for (uuid, project, server, is_deleted, expected) in [
+            ("0", "ours", "b", true, "web-0"),
+            ("1", "ours", "a", false, "web"),
+            ("2", "theirs", "a", true, "web-2"),
+            ("3", "ours", "a", false, "web-3"),
+            ("1", "ours", "b", false, "web"),
+            ("4", "ours", "c", true, "web"),
+        ] {
+            let origin = Origin { cluster: &json!({"uuid": uuid, "project_id": project}), is_deleted: &|_| is_deleted };
+            assert_eq!(merge(&path, &json!({"clusters": [{"cluster": {"server": server}}]}), "web", &origin).unwrap(), expected);
+        }
+        let merged: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        assert_eq!(merged["contexts"][3]["context"], json!({"cluster": "web", "user": "web", "namespace": "shop"}));
+    }
+
+    #[test]
     fn merging_keeps_other_entries_and_leaves_a_foreign_file_alone() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("new/config");
+        let origin = Origin { cluster: &json!({"uuid": "1"}), is_deleted: &|_| false };
+        let merge = |path: &Path, new: &Value, name| merge(path, new, name, &origin).map(drop);
         let new =
             |server: &str| json!({"clusters": [{"name": "web", "cluster": {"server": server}}], "users": [{"name": "admin", "user": {}}]});
         merge(&path, &new("first"), "ours").unwrap();
@@ -128,10 +200,8 @@ mod tests {
         fs::write(&path, existing).unwrap();
         ["first", "second"].into_iter().for_each(|server| merge(&path, &new(server), "ours").unwrap());
         let merged: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
-        assert_eq!(
-            merged["clusters"],
-            json!([{"name": "web", "cluster": {"server": "theirs"}}, {"name": "ours", "cluster": {"server": "second"}}])
-        );
+        let servers = Vec::from_iter(merged["clusters"].as_array().unwrap().iter().map(|entry| &entry["cluster"]["server"]));
+        assert_eq!(servers, ["theirs", "second"]);
         assert_eq!(
             [&merged["extensions"][0], &merged["current-context"], &merged["contexts"][0]["context"]["user"]],
             ["x", "ours", "ours"]

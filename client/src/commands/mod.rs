@@ -1,13 +1,16 @@
 //! The commands for tenants. They use only the public REST API, with the caller's own rights.
 
 mod access;
+mod apply;
 mod change;
 mod cluster;
+mod confirm;
 mod connection;
 mod container;
 mod events;
 mod fields;
 mod kubeconfig;
+mod labels;
 mod logs;
 mod names;
 mod nodegroup;
@@ -19,6 +22,7 @@ mod serving;
 mod session;
 mod snapshot;
 mod template;
+mod warnings;
 mod workload;
 
 use clap::{Args, Subcommand};
@@ -52,6 +56,10 @@ pub enum Command {
     Service(Group<workload::Workload>),
     /// Manage replication controllers
     Rc(Group<workload::Workload>),
+    /// Create and change templates, clusters, node groups and containers to match a file
+    Apply(apply::Apply),
+    /// Print the project's objects as a file for `apply`, with the containers' environment in plain text
+    Export(apply::Export),
     /// Send any request to the REST API, with the login and the retries of the other commands
     Api(raw::Raw),
 }
@@ -76,6 +84,8 @@ impl Command {
             Self::Pod(Group { command, connection }) => return command.run(&connection.open(selection)?),
             Self::Service(Group { command, connection }) => command.run(&connection.open(selection)?, &workload::SERVICES),
             Self::Rc(Group { command, connection }) => command.run(&connection.open(selection)?, &workload::CONTROLLERS),
+            Self::Apply(apply) => apply.run(selection),
+            Self::Export(export) => export.run(selection),
             Self::Api(raw) => raw.run(selection),
         }
         .map(|()| 0)

@@ -8,6 +8,7 @@ use super::{
     Client,
     change::Change,
     cluster::{Named, NewSize, Rollout},
+    confirm::Consent,
     fields::{self, Pair, Patch, parse_pair},
 };
 use crate::{Error, api::Request};
@@ -17,6 +18,7 @@ const GROUPS: &str = "nodegroups";
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeGroup {
     /// List a cluster's node groups
+    #[command(visible_alias = "ls")]
     List(Named),
     /// Show a node group
     Show(Target),
@@ -39,11 +41,14 @@ pub(crate) enum NodeGroup {
         rollout: Rollout,
     },
     /// Delete a node group and its nodes
+    #[command(visible_alias = "rm")]
     Delete {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         change: Change,
+        #[command(flatten)]
+        consent: Consent,
     },
 }
 
@@ -76,8 +81,8 @@ pub(crate) struct Create {
     /// The nodes' image [default: the template's]
     #[arg(long)]
     image: Option<String>,
-    /// Set a label of the group, in addition to the cluster's
-    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
+    /// Set labels of the group, in addition to the cluster's
+    #[arg(long, alias = "labels", value_name = "KEY=VALUE[,…]", value_parser = parse_pair)]
     label: Vec<Pair>,
     /// Set a Kubernetes label on each node
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
@@ -102,7 +107,7 @@ impl Create {
     fn run(&self, client: &Client) -> Result<(), Error> {
         let body = json!({
             "name": self.name, "node_count": self.nodes, "min_node_count": self.min_nodes, "max_node_count": self.max_nodes,
-            "flavor_id": self.flavor, "image_id": self.image, "node_labels": fields::dictionary(&self.node_label)?,
+            "flavor_id": self.flavor, "image_id": self.image, "node_labels": fields::dictionary(&super::labels::split(&self.node_label))?,
             "node_taints": Some(&self.taint).filter(|taints| !taints.is_empty()),
         });
         let (body, cluster) =
@@ -122,8 +127,11 @@ impl NodeGroup {
             Self::Create(create) => create.run(client),
             Self::Resize { target, resize } => resize.run(client, &target.cluster, Some(&target.nodegroup)),
             Self::Update { target, patch, rollout } => rollout.patch(client, &target.cluster, &[GROUPS, &target.nodegroup], patch),
-            Self::Delete { target, change } => {
+            Self::Delete { target, change, consent } => {
                 let cluster = client.cluster(&target.cluster)?;
+                if !change.plan {
+                    consent.ask(&format!("Delete node group {:?} of cluster {}, with its nodes?", target.nodegroup, cluster.name))?;
+                }
                 change.submit(client, &cluster, Request::new(Method::DELETE, &["clusters", &cluster.uuid, GROUPS, &target.nodegroup])?)
             }
         }

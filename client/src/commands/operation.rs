@@ -15,6 +15,7 @@ use crate::{Error, api::Request};
 #[derive(Debug, Subcommand)]
 pub(crate) enum Operation {
     /// List a cluster's newest operations
+    #[command(visible_alias = "ls")]
     List {
         /// The cluster's name or UUID
         cluster: String,

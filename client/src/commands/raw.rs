@@ -15,9 +15,8 @@ pub(crate) struct Raw {
     /// The path below /v1, with its query, as in 'clusters?limit=1'
     #[arg(value_parser = parse_path)]
     path: String,
-    /// The body, in JSON
-    #[arg(value_parser = |text: &str| serde_json::from_str::<Value>(text))]
-    body: Option<Value>,
+    /// The body, in JSON. @FILE reads it from a file, and - from standard input
+    body: Option<String>,
     #[command(flatten)]
     connection: Connection,
 }
@@ -36,10 +35,18 @@ fn parse_path(text: &str) -> Result<String, String> {
     if is_whole { Ok(path) } else { Err("must be percent-encoded".to_owned()) }
 }
 
+fn read_body(argument: &str) -> Result<Value, Error> {
+    let file = if matches!(argument, "-" | "@-") { Some("/dev/stdin") } else { argument.strip_prefix('@') };
+    let content = file.map(|file| input::read(file.as_ref())).transpose().map_err(|error| Error::Usage(error.to_string()))?;
+    let text = content.as_ref().map_or(argument, |content| content.as_str());
+    serde_json::from_str(text).map_err(|error| Error::Usage(format!("the body is not JSON: {error}{}", input::json_hint(text))))
+}
+
 impl Raw {
     pub(super) fn run(&self, selection: &dyn Selection) -> Result<(), Error> {
+        let body = self.body.as_deref().map(read_body).transpose()?;
         let (client, request) = (self.connection.open(selection)?, Request::raw(self.method.clone(), self.path.clone()).waits_for_engine());
-        let body = client.api.send(&self.body.clone().into_iter().fold(request, Request::body))?.body;
+        let body = client.api.send(&body.into_iter().fold(request, Request::body))?.body;
         client.output.print(&body, &if body.is_null() { String::new() } else { format!("{body:#}\n") })
     }
 }

@@ -19,6 +19,7 @@ const SNAPSHOTS: &str = "snapshots";
 #[derive(Debug, Subcommand)]
 pub(crate) enum Snapshot {
     /// List a cluster's snapshots, the newest first
+    #[command(visible_alias = "ls")]
     List {
         /// The cluster's name or UUID
         cluster: String,
@@ -40,6 +41,7 @@ pub(crate) enum Snapshot {
         change: Change,
     },
     /// Delete a snapshot
+    #[command(visible_alias = "rm")]
     Delete {
         /// The cluster's name or UUID
         cluster: String,

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::{
     Client,
+    confirm::{self, Consent},
     fields::{self, Pair, Patch, parse_pair},
 };
 use crate::{Error, api::Request};
@@ -15,6 +16,7 @@ pub(super) const TEMPLATES: &str = "clustertemplates";
 #[derive(Debug, Subcommand)]
 pub(crate) enum Template {
     /// List the project's templates and the public ones
+    #[command(visible_alias = "ls")]
     List,
     /// Show a template
     Show {
@@ -31,6 +33,7 @@ pub(crate) enum Template {
         patch: Patch,
     },
     /// Delete a template that no cluster uses
+    #[command(visible_alias = "rm")]
     Delete {
         /// The template's name or UUID
         template: String,
@@ -64,12 +67,14 @@ pub(crate) struct Create {
     /// The network for floating IPs
     #[arg(long, value_name = "NETWORK")]
     external_network: Option<String>,
-    /// Set a label
-    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
+    /// Set labels
+    #[arg(long, alias = "labels", value_name = "KEY=VALUE[,…]", value_parser = parse_pair)]
     label: Vec<Pair>,
     /// Set any other field of the API, as in master_lb_enabled=true
     #[arg(long, value_name = "FIELD=VALUE", value_parser = parse_pair)]
     field: Vec<Pair>,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 impl Template {
@@ -81,9 +86,15 @@ impl Template {
                 let body = json!({
                     "name": new.name, "coe": new.coe, "image_id": new.image, "driver": new.driver, "flavor_id": new.flavor,
                     "master_flavor_id": new.master_flavor, "keypair_id": new.keypair, "external_network_id": new.external_network,
-                    "labels": fields::dictionary(&new.label)?,
+                    "labels": fields::dictionary(&super::labels::split(&new.label))?,
                 });
-                client.write(&Request::new(Method::POST, &[TEMPLATES])?.json(fields::extend(body, &new.field)?), "template", "created")
+                let body = fields::extend(body, &new.field)?;
+                if new.consent.yes {
+                    confirm::warn_if_used(&client.api, TEMPLATES, &new.name);
+                } else {
+                    confirm::unused_name(&client.api, TEMPLATES, &new.name)?;
+                }
+                client.write(&Request::new(Method::POST, &[TEMPLATES])?.json(body), "template", "created")
             }
             Self::Update { template, patch } => {
                 client.write(&Request::new(Method::PATCH, &[TEMPLATES, template])?.json(patch.body()?), "template", "updated")

@@ -168,7 +168,8 @@ impl Source {
     fn select(common: &Common, url: &[String]) -> Result<Self, Error> {
         let has_member = || common.directory().is_ok_and(|directory| control::has_socket(&directory));
         if url.is_empty() && common.os_cloud.is_none() && (has_member() || !matches!(common.cloud(), Ok(Some(_)))) {
-            return common.directory().map(Self::Local);
+            // A login that cannot be read still shows that the development server is not meant.
+            return if common.cloud().is_ok() { common.running_directory() } else { common.directory() }.map(Self::Local);
         }
         Ok(commands::connect(common, url).map(Self::Remote)?)
     }

@@ -26,7 +26,7 @@ impl Configuration {
         match self {
             Self::Defaults => Ok(output.print(&config::show_json(&Layers::load(&Sources::default())?), config::DEFAULTS)?),
             Self::Reload => {
-                let reloaded: Reloaded = control::call(&common.directory()?, &Request::Reload)?;
+                let reloaded: Reloaded = control::call(&common.running_directory()?, &Request::Reload)?;
                 Ok(output.print(&reloaded, &describe(&reloaded))?)
             }
             Self::Show => {

@@ -16,6 +16,7 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(super) enum Member {
     /// List the members
+    #[command(visible_alias = "ls")]
     List,
     /// Create a join token for one new member, and print the command that starts it
     Add {

@@ -32,7 +32,7 @@ mod upgrade;
 use std::{ffi::OsString, io::Write as _, path::PathBuf};
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
-use jeroboam_client::{Selection, commands, completion, credential, environment, output::Group};
+use jeroboam_client::{Selection, commands, completion, credential, dev_servers, environment, hint, login, output::Group};
 use openstack_client::Profile;
 
 use crate::{
@@ -71,6 +71,9 @@ struct Common {
     /// --data-dir, JEROBOAM__MEMBER__DATA_DIR, --config or --set selects a local member
     #[arg(long, global = true, value_name = "NAME", conflicts_with = "data_dir")]
     os_cloud: Option<String>,
+    /// The cloud's region, instead of OS_REGION_NAME
+    #[arg(long, global = true, value_name = "REGION")]
+    os_region_name: Option<String>,
 }
 
 #[derive(Subcommand)]
@@ -152,7 +155,8 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ! {
 }
 
 fn exit_status(arguments: impl IntoIterator<Item = OsString>) -> u8 {
-    let cli = match Cli::try_parse_from(arguments) {
+    let arguments = Vec::from_iter(arguments);
+    let cli = match Cli::try_parse_from(&arguments).map_err(|error| hint::explain(error, &arguments)) {
         Ok(cli) => cli,
         Err(error) => {
             // If the output is closed, there is nowhere to report that.
@@ -163,7 +167,8 @@ fn exit_status(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     match run(&cli) {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("jeroboam: {error}");
+            let hint = hint::detach(&arguments).filter(|_| error.exit_code() == 2 && cli.common.data_dir.is_some());
+            eprintln!("jeroboam: {error}{}", hint.map(|hint| format!("; {hint}")).unwrap_or_default());
             error.exit_code()
         }
     }
@@ -203,8 +208,17 @@ fn run(cli: &Cli) -> Result<u8, Error> {
 }
 
 impl Selection for Common {
+    fn region_name(&self) -> Option<&str> {
+        self.os_region_name.as_deref()
+    }
+
     fn cloud_name(&self) -> Option<&str> {
         self.os_cloud.as_deref()
+    }
+
+    fn has_configuration(&self) -> bool {
+        // JEROBOAM_CONFIG is set for a whole shell, not for this command.
+        self.config != std::env::var_os("JEROBOAM_CONFIG").map(PathBuf::from) || !self.set.is_empty()
     }
 
     fn has_member_flags(&self) -> bool {
@@ -239,6 +253,23 @@ impl Common {
         Ok(Layers::load(&self.sources(Vec::new())?)?.data_dir()?)
     }
 
+    /// Returns the data directory of the member to call. On a host without a member, it is that of the user's development server.
+    fn running_directory(&self) -> Result<PathBuf, Error> {
+        let directory = self.directory()?;
+        // A development server must not stand in for a member that is down, least of all in a backup.
+        if self.selects_local_member() || self.sources(Vec::new())?.file.is_some() || !matches!(directory.try_exists(), Ok(false)) {
+            return Ok(directory);
+        }
+        match dev_servers::running().as_slice() {
+            [] => Ok(directory),
+            [server] => Ok(server.data_dir.clone()),
+            servers => {
+                let all = Vec::from_iter(servers.iter().map(|server| server.data_dir.to_string_lossy())).join(", ");
+                Err(crate::config::Error(format!("several development servers are running; select one with --data-dir: {all}")).into())
+            }
+        }
+    }
+
     fn selects_local_member(&self) -> bool {
         let directory = self.data_dir.is_some() || environment().any(|(name, _)| name == "JEROBOAM__MEMBER__DATA_DIR");
         self.os_cloud.is_none() && (directory || self.config.is_some() || !self.set.is_empty())
@@ -249,14 +280,14 @@ impl Common {
         if self.selects_local_member() {
             return Ok(None);
         }
-        Ok(Profile::find(self.os_cloud.as_deref(), &environment().collect())?)
+        Ok(Profile::find(self.os_cloud.as_deref(), &login::variables(self))?)
     }
 
     /// Sends a request to a running member.
     fn call<A: serde::de::DeserializeOwned>(&self, request: &control::Request) -> Result<A, Error> {
         match self.cloud()? {
             Some(profile) => control::call_cloud(&profile, request),
-            None => control::call(&self.directory()?, request),
+            None => control::call(&self.running_directory()?, request),
         }
     }
 }

@@ -17,6 +17,7 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(super) enum Operation {
     /// List the open operations of all clusters, or all retained operations of one cluster
+    #[command(visible_alias = "ls")]
     List {
         /// The cluster's name or ID [default: all clusters]
         #[arg(value_name = "CLUSTER")]

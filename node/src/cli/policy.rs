@@ -16,6 +16,7 @@ use crate::{Error, config::Layers, identity};
 #[derive(Debug, Subcommand)]
 pub(super) enum Policy {
     /// List the effective rules, and whether each is a default or comes from api.policy
+    #[command(visible_alias = "ls")]
     List,
     /// Print a sample policy file with every default commented out
     Sample,

@@ -1,10 +1,14 @@
 //! The tenants' commands, against members with mock backends unless a module says otherwise.
 
+mod apply;
 mod encryption;
 mod failover;
+mod habits;
 mod kind;
 mod master_key;
+mod mistakes;
 mod registry;
+mod rollouts;
 mod serving;
 
 use std::{fs, path::Path, process::Command};
