@@ -199,6 +199,7 @@ impl PeerService {
         let engine = poll::engine(&self.shared, &cluster_view).await.map_err(failed)?;
         let call = self.shared.caller(record.cluster, worker.epoch, "show").makes(engine.container(id));
         let seen = timeout(self.shared.settings.live_read, call).await.map_err(|_| timed_out())?.map_err(failed)?;
+        let seen = seen.map(|seen| seen.expecting(record.spec.replica_count()));
         let status = seen.as_ref().map_or_else(ObserveContainerResponse::default, |seen| ObserveContainerResponse {
             exists: true,
             status: seen.status.into(),

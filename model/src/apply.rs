@@ -211,6 +211,8 @@ fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
         Command::NodeDelete(command) => node::apply::delete(context, &command),
         Command::ContainerCreate(command) => container::apply::create(context, &command),
         Command::ContainerUpdate(command) => container::apply::update(context, &command),
+        Command::ContainerRollout(command) => container::rollout::update(context, &command),
+        Command::ContainerHeal(command) => container::rollout::heal(context, &command),
         Command::ContainerAct(command) => container::apply::act(context, &command),
         Command::WorkloadCreate(command) => workload::apply::create(context, &command),
         Command::WorkloadUpdate(command) => workload::apply::update(context, &command),

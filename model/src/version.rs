@@ -26,7 +26,10 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 19;
+pub const VERSION: u32 = 20;
+
+/// The cluster version from which containers are updated and healed.
+pub const ROLLOUTS: u32 = 20;
 
 /// The cluster version from which a cluster's spec has versions of its own, and a node a zone.
 pub const VERSIONED_SPECS: u32 = 18;
@@ -153,6 +156,8 @@ pub fn needed(command: &Command) -> u32 {
         | Command::CatalogSet(_)
         | Command::FleetSet(_)
         | Command::FleetAdvance(_) => 14,
+        Command::ContainerRollout(_) | Command::ContainerHeal(_) => ROLLOUTS,
+        Command::ContainerCreate(command) if command.spec.has_process_settings() => ROLLOUTS,
         Command::ContainerCreate(command) if command.spec.is_extended() => SERVING,
         Command::ContainerUpdate(command) if command.spec.is_extended() => SERVING,
         Command::WorkloadCreate(command) if command.spec.envelope.is_some() => SERVING,

@@ -56,6 +56,20 @@ async fn container_create_stop_and_actions() {
 }
 
 #[tokio::test]
+async fn a_rollback_restores_the_last_settled_spec() {
+    let server = with_bay().await;
+    server.post("/v1/containers", r#"{"name":"c","image":"busybox","bay_uuid":"bay","environment":{"A":"1"}}"#).send().await.is(201);
+    server.ask("POST", "/v1/containers/c/rollback").send().await.is(409);
+    let renamed = server.patch("/v1/containers/c", r#"[{"op":"replace","path":"/name","value":"d"}]"#).send().await.is(200).json();
+    assert!(renamed["rollout"].is_null());
+    let patch =
+        r#"[{"op":"remove","path":"/environment"},{"op":"add","path":"/cpus","value":"0.50"},{"op":"add","path":"/replicas","value":2}]"#;
+    assert_eq!(server.patch("/v1/containers/d", patch).send().await.is(200).json()["cpus"], "0.5");
+    let restored = server.ask("POST", "/v1/containers/d/rollback").send().await.is(200).json();
+    assert_eq!(json!([restored["environment"], restored["cpus"], restored["replicas"]]), json!([{"A": "1"}, null, 2]));
+}
+
+#[tokio::test]
 async fn serving_fields_are_checked_and_kept_through_a_patch() {
     let server = with_bay().await;
     let create = |fields: &str| server.post("/v1/containers", &format!(r#"{{"name":"c","image":"i","bay_uuid":"bay",{fields}}}"#)).send();
@@ -91,7 +105,7 @@ async fn serving_fields_are_checked_and_kept_through_a_patch() {
     for field in ["ports", "replicas", "restart_policy", "health_check", "environment"] {
         assert!(!created[field].is_null() && created[field].take() == patched[field].take(), "{field}");
     }
-    server.patch("/v1/containers/d", r#"[{"op":"replace","path":"/replicas","value":3}]"#).send().await.is(400);
+    server.patch("/v1/containers/d", r#"[{"op":"replace","path":"/replicas","value":33}]"#).send().await.is(400);
     for query in ["tail=-1", "tail=x", "follow=maybe", "replica=0", "after=x"] {
         server.get(&format!("/v1/containers/d/logs?{query}")).send().await.is(400);
     }

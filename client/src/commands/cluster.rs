@@ -22,7 +22,7 @@ use super::{
 use crate::{Error, api::Request, parse_duration};
 
 const CLUSTERS: &str = "clusters";
-const COLUMNS: [&str; 7] = ["name", "status", "health_status", "master_count", "node_count", "uuid", "project_id"];
+const COLUMNS: [&str; 7] = ["name", "status", "health_status", "master_count", "node_count", "project_id", "uuid"];
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Cluster {

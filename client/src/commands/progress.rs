@@ -28,6 +28,8 @@ pub(super) struct Progress<'a> {
     api: &'a Api,
     cluster: &'a Resolved,
     events: Cursor<'a>,
+    /// The only operation whose events are printed, if others may run beside it.
+    only: Option<&'a str>,
     began: Instant,
     timeout: Duration,
     /// Whether the driver shows the stages of nodes.
@@ -40,7 +42,12 @@ impl<'a> Progress<'a> {
     /// Begins after the lookup of the cluster.
     pub(super) fn new(api: &'a Api, cluster: &'a Resolved, timeout: Duration) -> Self {
         let events = Cursor { cluster: &cluster.uuid, after: cluster.index.to_string() };
-        Self { api, cluster, events, began: Instant::now(), timeout, has_stages: true, printed: BTreeMap::new() }
+        Self { api, cluster, events, only: None, began: Instant::now(), timeout, has_stages: true, printed: BTreeMap::new() }
+    }
+
+    /// Waits for an operation on a container, and leaves out the events of other containers.
+    pub(super) fn of_container(self, operation: &'a str) -> Result<(), Error> {
+        Self { only: Some(operation), has_stages: false, ..self }.of_operation(operation).map(drop)
     }
 
     /// Waits for the operation that an accepted request has started, and returns it. It is null if there was none.
@@ -110,7 +117,8 @@ impl<'a> Progress<'a> {
             let is_step = event["type"] == "operation.step.begun" || event["type"] == "operation.step.ended";
             event["object"] == "ownership" || event["type"] == "cluster.observed" || (is_step && event["reason"].is_null())
         };
-        events.iter().filter(|event| !is_routine(event)).for_each(|event| eprintln!("{}", describe(event)));
+        let is_wanted = |event: &Value| self.only.is_none_or(|operation| event["operation"] == operation);
+        events.iter().filter(|event| is_wanted(event) && !is_routine(event)).for_each(|event| eprintln!("{}", describe(event)));
         Ok(events)
     }
 

@@ -1,4 +1,4 @@
-//! The flags with which a new container hosts a service.
+//! The flags with which a container hosts a service.
 
 use std::{
     path::{Path, PathBuf},
@@ -15,10 +15,10 @@ pub(super) struct Serving {
     /// Publish a port. Without HOST, a free port from 30000 to 32767 is assigned
     #[arg(long, short, value_name = "[HOST:]PORT[/udp]", value_parser = parse_port)]
     publish: Vec<Value>,
-    /// When to start the container again after it has exited [default: no]
+    /// When to start the container again after it has exited [for a new container: no]
     #[arg(long, value_name = "POLICY", value_parser = ["no", "on-failure", "always", "unless-stopped"])]
     restart: Option<String>,
-    /// The number of copies to run [default: 1]
+    /// The number of copies to run [for a new container: 1]
     #[arg(long, value_name = "COUNT")]
     replicas: Option<u32>,
     /// A command line that exits with 0 while the container is healthy. A shell runs it if it has shell syntax

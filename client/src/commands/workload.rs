@@ -24,6 +24,7 @@ pub(super) const CONTROLLERS: Collection = Collection { noun: "rc", path: "rcs",
 #[derive(Debug, Subcommand)]
 pub(crate) enum Workload {
     /// List those of the project
+    #[command(visible_alias = "ls")]
     List {
         /// Only those of this cluster
         #[arg(long)]
@@ -47,6 +48,7 @@ pub(crate) enum Workload {
         manifest: Manifest,
     },
     /// Delete one
+    #[command(visible_alias = "rm")]
     Delete(Target),
 }
 

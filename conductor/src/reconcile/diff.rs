@@ -95,10 +95,12 @@ fn container_diff(record: &Container, seen: &[ObservedContainer], has_details: b
             id: record.id,
             status: ContainerStatus::Error.into(),
             reason: Some("the container no longer exists on the engine".to_owned()),
+            // Tells healing that a job has finished.
+            exit_code: record.exit_code,
             ..ContainerObservation::default()
         });
     };
-    let observation = workload::act::container_observation(seen);
+    let observation = workload::act::container_observation(record, seen);
     if has_details && (record.exit_code, &record.serving) != (observation.exit_code, &observation.serving) {
         return Some(observation);
     }

@@ -14,11 +14,11 @@ use model::operation::{Kind, Operation, Step, StepOutcome};
 /// Added to every wait, so that it ends strictly after the last possible effect.
 pub const SLACK: Duration = Duration::from_millis(10);
 
-/// Returns how long a call may still take effect after its sender stopped: the backend's `tail`, plus a container's grace period for a stop
-/// or reboot.
+/// Returns how long a call may still take effect after its sender stopped: the backend's `tail`, plus a container's grace period for a stop,
+/// a reboot or an update.
 pub fn residual(kind: Kind, tail: Duration) -> Duration {
     match kind {
-        Kind::ContainerStop | Kind::ContainerReboot => tail + limit::GRACE,
+        Kind::ContainerStop | Kind::ContainerReboot | Kind::ContainerUpdate => tail + limit::GRACE,
         _ => tail,
     }
 }

@@ -13,7 +13,7 @@
 //! continues from the recorded intent.
 //!
 //! Reading order: `next`, `in_doubt`, `retry`, `poll_schedule`, `cluster_view`, `step`, `worker`, `poller`, `poll`, `diff`, `sweep`,
-//! `baseline`, `healer`, `repairer`, `report`, `startup_throttle`, `poll_limiter`, `watches`, `supervisor`.
+//! `baseline`, `healer`, `lost_replicas`, `repairer`, `report`, `startup_throttle`, `poll_limiter`, `watches`, `supervisor`.
 
 pub mod next;
 
@@ -46,6 +46,8 @@ pub(crate) mod sweep;
 pub(crate) mod baseline;
 
 pub(crate) mod healer;
+
+mod lost_replicas;
 
 pub(crate) mod repairer;
 

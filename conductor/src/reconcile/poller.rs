@@ -19,7 +19,7 @@ use crate::{
         cluster_view::ClusterView,
         diff,
         healer::Healer,
-        poll,
+        lost_replicas, poll,
         poll_schedule::{PollOutcome, PollSchedule},
         repairer::Repairer,
         report::Reports,
@@ -189,9 +189,10 @@ impl Poller {
         if changes.is_none() && seen.provisioned.is_some() && seen.has_nodes() {
             self.agreed_revision = seen.condition.as_ref().map(|condition| condition.revision);
         }
+        let has_lost = Box::pin(lost_replicas::heal(&self.shared, &view, (self.cluster, self.handle.epoch), seen)).await?;
         if let Some(changes) = changes {
             self.reports.submit(changes).await;
-        } else if baseline.is_none() && !suspects && busy.is_none() && !cluster_view.needs_node_status() {
+        } else if baseline.is_none() && !suspects && !has_lost && busy.is_none() && !cluster_view.needs_node_status() {
             self.baseline = seen.digest().map(|digest| Baseline::new(&cluster_view.cluster, digest));
         }
         if seen.has_nodes() {

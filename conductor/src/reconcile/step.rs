@@ -207,7 +207,7 @@ impl Step {
                 Act::Cluster(desired) => cluster::act::call(&self.shared, (step, self.operation.kind(), job), &mark, desired).await?,
                 Act::Container { engine, desired, container, caller } => {
                     let home = ContainerHost { shared: &self.shared, cluster: desired, engine };
-                    workload::act::call_container(&home, &mark, (step, &self.operation), container, caller.clone()).await?
+                    workload::act::call_container(&home, &mark, (step, &self.operation), container, caller.clone(), &mut pacer).await?
                 }
                 Act::Workload { engine, workload, caller } => {
                     workload::act::call_workload((&self.shared, engine), &mark, &self.operation, workload, caller.clone()).await?

@@ -14,10 +14,10 @@ use model::{
 use tokio::sync::mpsc;
 
 use crate::{
-    reconcile::effect::Effect,
+    reconcile::{effect::Effect, pacer::Pacer},
     shared::Shared,
     workload::{
-        encryption,
+        encryption, rollout,
         volumes::{ATTACH, ContainerHost, REMOVE},
     },
 };
@@ -32,6 +32,7 @@ pub(crate) async fn call_container(
     (step, operation): (&str, &Operation),
     container: &Container,
     caller: Option<mpsc::Sender<Output>>,
+    pacer: &mut Pacer<'_>,
 ) -> Result<Effect, Error> {
     let (id, engine) = (container.id, home.engine);
     match step {
@@ -39,7 +40,11 @@ pub(crate) async fn call_container(
         REMOVE => return home.remove(mark, container).await,
         _ => {}
     }
+    if matches!(operation.kind(), Kind::ContainerStart | Kind::ContainerReboot) {
+        rollout::restore(home, mark, container, pacer).await?;
+    }
     let seen = match operation.kind() {
+        kind @ (Kind::ContainerUpdate | Kind::ContainerHeal) => Box::pin(rollout::converge(home, mark, kind, container, pacer)).await?,
         Kind::ContainerCreate => match home.with_volumes(mark, &encryption::decrypted(home.shared, container).await?).await? {
             Progress::Done(desired) => engine.create(mark, &desired).await?,
             Progress::Working { poll_after } => return Ok(Effect { again: Some(poll_after), ..Effect::default() }),
@@ -58,13 +63,13 @@ pub(crate) async fn call_container(
             return collect(execution, caller).await;
         }
     };
-    let seen = container_observation(&seen);
+    let seen = container_observation(container, &seen);
     Ok(Effect { external_id: seen.engine_id.clone(), seen: Some(seen), ..Effect::default() })
 }
 
 /// Converts an observed container to its report.
-pub(crate) fn container_observation(seen: &ObservedContainer) -> ContainerObservation {
-    let seen = seen.clone().bounded();
+pub(crate) fn container_observation(record: &Container, seen: &ObservedContainer) -> ContainerObservation {
+    let seen = seen.clone().expecting(record.spec.replica_count()).bounded();
     ContainerObservation {
         id: seen.id,
         status: seen.status.into(),

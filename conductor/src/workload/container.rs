@@ -42,6 +42,8 @@ pub fn decide(operation: &Operation, container: Option<&Container>, facts: &Fact
         | Kind::ContainerPause
         | Kind::ContainerUnpause
         | Kind::ContainerReboot
+        | Kind::ContainerUpdate
+        | Kind::ContainerHeal
         | Kind::ContainerDelete
         | Kind::ContainerExecute => when_quiet(facts, own),
         _ => Next::End(State::Failed, format!("{} is not an operation on a container", kind.word())),

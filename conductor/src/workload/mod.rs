@@ -3,6 +3,7 @@
 pub mod container;
 pub mod manifest;
 mod once;
+mod rollout;
 pub mod volumes;
 
 pub(crate) mod act;

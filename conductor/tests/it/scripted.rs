@@ -272,6 +272,7 @@ impl World {
             *made += 1;
             ObservedContainer {
                 serving: None,
+                replicas: None,
                 id,
                 cluster: mark.cluster,
                 external_id: format!("outside-{made}"),

@@ -55,6 +55,7 @@
 //! An unsupported call fails with [`Error::Refused`], as the default methods do.
 
 mod nodes;
+mod rollout;
 mod session;
 
 use std::sync::Arc;
@@ -68,6 +69,7 @@ use model::{
 
 pub use bytes::Bytes;
 pub use nodes::{Cordon, Drain, EngineNode, JoinToken, NodeDrain, NodeReport};
+pub use rollout::{Converging, Rollout, SETTLE};
 pub use session::{Session, SessionInput, SessionOutput};
 
 use crate::{
@@ -182,6 +184,12 @@ pub trait Engine: Send + Sync {
     /// Creates or adopts a container without starting it. Pulls a missing image. Timeout: [`limit::CREATE`].
     async fn create(&self, _mark: &Mark, _container: &DesiredContainer) -> Result<ObservedContainer, Error> {
         unsupported("containers")
+    }
+
+    /// Makes the next step that brings a container's replicas in line with its spec, and keeps their volumes. The step follows from the
+    /// engine's state alone, so any owner can continue. A new replica that fails is a final error. Timeout: [`limit::CREATE`].
+    async fn converge(&self, _mark: &Mark, _container: &DesiredContainer, _rollout: Rollout) -> Result<Converging, Error> {
+        unsupported("updates of containers")
     }
 
     /// Starts a created or stopped container. Fails for a paused one. Timeout: [`limit::CHANGE`].

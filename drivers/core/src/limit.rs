@@ -64,7 +64,7 @@ pub const fn call(kind: Kind) -> Duration {
         | Kind::NodeGroupCreate
         | Kind::NodeGroupUpdate
         | Kind::NodeGroupDelete => PROVISION,
-        Kind::ContainerCreate => CREATE,
+        Kind::ContainerCreate | Kind::ContainerUpdate | Kind::ContainerHeal => CREATE,
         Kind::ContainerStart | Kind::ContainerPause | Kind::ContainerUnpause => CHANGE,
         Kind::ContainerStop | Kind::ContainerReboot => STOP,
         Kind::ContainerDelete => REMOVE,

@@ -20,6 +20,8 @@ pub const OPERATION: &str = "jeroboam.operation";
 pub const REPLICAS: &str = "jeroboam.replicas";
 /// Label with the index of a replica on a single engine, except for the first.
 pub const REPLICA: &str = "jeroboam.replica";
+/// Label with the [version](model::container::ContainerSpec::version) of a replica's spec, unless that is 0.
+pub const VERSION: &str = "jeroboam.version";
 
 /// Label with the workload ID.
 pub const WORKLOAD: &str = "jeroboam.workload";

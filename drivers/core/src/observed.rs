@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::{
     cluster::Health,
-    container::{ContainerStatus, Serving},
+    container::{ContainerStatus, Serving, serving::ContainerHealth},
     id::{ClusterId, ContainerId, OperationId},
 };
 
@@ -122,4 +122,29 @@ pub struct ObservedContainer {
     pub address: Option<String>,
     /// The state of its replicas, health checks and ports, if it [serves](model::container::ContainerSpec::serves).
     pub serving: Option<Serving>,
+    /// The number of replicas that exist, if the engine does not know how many there should be.
+    pub replicas: Option<u32>,
+}
+
+impl ObservedContainer {
+    /// Returns whether fewer than `count` replicas exist.
+    pub fn lacks(&self, count: u32) -> bool {
+        self.replicas.is_some_and(|existing| existing < count)
+    }
+
+    /// Counts the missing ones of `count` replicas as failed.
+    #[must_use]
+    pub fn expecting(mut self, count: u32) -> Self {
+        if !self.lacks(count) {
+            return self;
+        }
+        let serving =
+            self.serving.get_or_insert(Serving { running: (self.status == ContainerStatus::Running).into(), ..Serving::default() });
+        serving.health = serving.health.map(|_| ContainerHealth::Unhealthy.into());
+        self.reason = Some(format!("{} of {count} replicas are running; a replica no longer exists on the engine", serving.running));
+        if self.status == ContainerStatus::Stopped {
+            self.status = ContainerStatus::Error;
+        }
+        self
+    }
 }

@@ -143,6 +143,7 @@ impl App {
         let exit_code = reason.as_deref().filter(|_| status == ContainerStatus::Stopped).and_then(exit_code);
         Some(ObservedContainer {
             serving: None,
+            replicas: None,
             id: self.label(mark::CONTAINER)?,
             cluster: self.label(mark::CLUSTER)?,
             external_id: self.id.clone(),

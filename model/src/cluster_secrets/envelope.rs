@@ -52,6 +52,8 @@ pub struct Plaintext {
     registry_password: String,
     #[prost(string, tag = "3")]
     manifest: String,
+    #[prost(message, optional, boxed, tag = "4")]
+    previous: Option<Box<Plaintext>>,
 }
 
 impl fmt::Debug for Plaintext {
@@ -78,6 +80,9 @@ impl Confidential for ContainerSpec {
         if let Some(login) = &mut self.registry {
             mem::swap(&mut login.password, &mut plaintext.registry_password);
         }
+        if let Some(previous) = &mut self.previous {
+            previous.swap(plaintext.previous.get_or_insert_default());
+        }
     }
 
     fn envelope(&mut self) -> &mut Option<Envelope> {
@@ -85,7 +90,9 @@ impl Confidential for ContainerSpec {
     }
 
     fn has_plaintext(&self) -> bool {
-        !self.environment.is_empty() || self.registry.as_ref().is_some_and(|login| !login.password.is_empty())
+        !self.environment.is_empty()
+            || self.registry.as_ref().is_some_and(|login| !login.password.is_empty())
+            || self.previous.as_ref().is_some_and(|previous| previous.has_plaintext())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Commands for containers. Creation and actions start operations; an update changes only the record.
+//! Commands for containers.
 
 use prost::Message;
 
@@ -38,7 +38,35 @@ pub struct ContainerCreate {
     pub reserved_ports: Vec<u32>,
 }
 
-/// Update a container's record only (classic PATCH has no effect on the engine).
+/// Give a container a new spec, and replace its replicas.
+#[derive(Clone, PartialEq, Message)]
+pub struct ContainerRollout {
+    /// The revision that the new spec is based on.
+    #[prost(uint64, tag = "1")]
+    pub expected_revision: u64,
+    /// The container, its new spec and the operation, as for a creation.
+    #[prost(message, required, tag = "2")]
+    pub target: ContainerCreate,
+}
+
+/// Create a container's lost replicas again.
+#[derive(Clone, PartialEq, Message)]
+pub struct ContainerHeal {
+    /// The container.
+    #[prost(message, required, tag = "1")]
+    pub id: ContainerId,
+    /// The epoch of the owner that has found them missing.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    /// ID of the operation.
+    #[prost(message, required, tag = "3")]
+    pub operation: OperationId,
+    /// The operation's timeout, in milliseconds of log time.
+    #[prost(uint64, tag = "4")]
+    pub timeout_ms: u64,
+}
+
+/// Update a container's record only, as for a new name.
 #[derive(Clone, PartialEq, Message)]
 pub struct ContainerUpdate {
     /// The container.

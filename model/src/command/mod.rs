@@ -34,7 +34,7 @@ pub use cluster::{
     ClusterRestore, ClusterResync, ClusterRotate, ClusterUpdate, ClusterUpgrade, ClustersDelete, HealthReport,
 };
 pub use cluster_secrets::{CaExpiryWarning, Reencrypted, Rewrapped, SecretsReseal, SecretsRotate, SpecEncrypt};
-pub use container::{ContainerAct, ContainerCreate, ContainerSession, ContainerUpdate};
+pub use container::{ContainerAct, ContainerCreate, ContainerHeal, ContainerRollout, ContainerSession, ContainerUpdate};
 pub use event::EventsKeep;
 pub use federation::{FederationChange, FederationSet};
 pub use keypair::{KeyPairCreate, KeyPairDelete};
@@ -73,7 +73,7 @@ pub struct Proposal {
     /// The command.
     #[prost(
         oneof = "Command",
-        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238, 240, 241, 250"
+        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238, 240, 241, 250, 260, 261"
     )]
     pub command: Option<Command>,
 }
@@ -343,4 +343,10 @@ pub enum Command {
     /// Bring a cluster's records in line with the cloud.
     #[prost(message, tag = "250")]
     ClusterResync(ClusterResync),
+    /// Give a container a new spec, and replace its replicas.
+    #[prost(message, tag = "260")]
+    ContainerRollout(ContainerRollout),
+    /// Create a container's lost replicas again.
+    #[prost(message, tag = "261")]
+    ContainerHeal(ContainerHeal),
 }

@@ -23,6 +23,7 @@ fn key_texts(command: &Command) -> [&str; 2] {
         Command::ClusterCreate(command) => [&command.spec.name, ""],
         Command::ContainerCreate(command) => [&command.spec.name, ""],
         Command::ContainerUpdate(command) => [&command.spec.name, ""],
+        Command::ContainerRollout(command) => [&command.target.spec.name, ""],
         Command::WorkloadCreate(command) => [&command.spec.name, &command.spec.namespace],
         Command::WorkloadUpdate(command) => [&command.spec.name, &command.spec.namespace],
         Command::KeyPairCreate(command) => [command.spec.name.as_deref().unwrap_or_default(), ""],

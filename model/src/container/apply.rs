@@ -5,7 +5,7 @@ use crate::{
     cluster::{self, Cluster, Status},
     cluster_secrets::envelope,
     command::{ContainerAct, ContainerCreate, ContainerSession, ContainerUpdate},
-    container::{Container, ContainerSpec, ContainerStatus, Volume, Wanted, port, query, volume},
+    container::{Container, ContainerSpec, ContainerStatus, Volume, Wanted, port, query, rollout, volume},
     context::{Abort, CommandResult, Context, done_to, refuse, require_revision},
     event::{EventDraft, Verdict},
     id::{ClusterId, ContainerId, OperationId},
@@ -67,7 +67,10 @@ fn validate_create(context: &Context<'_>, command: &ContainerCreate) -> Result<(
         let message = "ports, restart_policy, health_check, replicas and registry need the COE swarm or swarm-mode; on Mesos, create an rc";
         return refuse(Class::Invalid, "coe-unfit", message);
     }
-    let (volumes, ports) = (resolve_volumes(context, &cluster, &command.spec.volumes)?, port::assign(context, &cluster, command)?);
+    if cluster.coe == "mesos" && command.spec.has_process_settings() {
+        return refuse(Class::Invalid, "coe-unfit", "entrypoint, user and cpus need the COE swarm or swarm-mode; on Mesos, create an rc");
+    }
+    let (volumes, ports) = (resolve_volumes(context, &cluster, &command.spec.volumes)?, port::assign(context, &cluster, command, &[])?);
     let spec = ContainerSpec { volumes, ports, ..command.spec.clone() };
     envelope::validate_key(context, cluster.id, command.data_key.as_ref())?;
     weight::ensure_fits(context, cluster.id, spec.weight(), 0)?;
@@ -108,7 +111,7 @@ fn is_deleting(cluster: &Cluster) -> bool {
     matches!(cluster.status(), Status::DeleteInProgress | Status::DeleteFailed | Status::DeleteComplete)
 }
 
-fn done(container: &Container, operation: Option<OperationId>) -> Done {
+pub(super) fn done(container: &Container, operation: Option<OperationId>) -> Done {
     Done {
         object: container.id.bytes().to_vec(),
         revision: container.revision,
@@ -117,14 +120,14 @@ fn done(container: &Container, operation: Option<OperationId>) -> Done {
     }
 }
 
-fn visible(context: &Context<'_>, id: ContainerId) -> Result<Container, Abort> {
+pub(super) fn visible(context: &Context<'_>, id: ContainerId) -> Result<Container, Abort> {
     match query::by_id(context.tables, id)?.filter(|container| context.scope().sees(&container.project_id)) {
         Some(container) => Ok(container),
         None => refuse(Class::Missing, "container-missing", format!("container {id} could not be found")),
     }
 }
 
-fn refuse_deleting<T>(container: &Container) -> Result<T, Abort> {
+pub(super) fn refuse_deleting<T>(container: &Container) -> Result<T, Abort> {
     refuse(Class::Conflict, "container-deleting", format!("container {} is being deleted", container.id))
 }
 
@@ -185,6 +188,9 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     let timeout_ms = old.deadline_ms.saturating_sub(old.accepted_ms);
     if old.kind() == Kind::ContainerCreate {
         return retry_create(context, old, (container, id), timeout_ms);
+    }
+    if old.kind() == Kind::ContainerUpdate {
+        return rollout::retry(context, old.id, (container, id), timeout_ms);
     }
     let act = ContainerAct { id: container, kind: old.kind, operation: id, timeout_ms, command: old.command.clone() };
     act_as(context, &act, Some(old.id))

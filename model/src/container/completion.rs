@@ -29,6 +29,9 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
     }
     let mut container = previous.clone();
     if succeeded {
+        if operation.kind() == Kind::ContainerUpdate {
+            (container.settled_version, container.rollout) = (container.spec.version, None);
+        }
         if !end.observed {
             assume_status(&mut container, operation.kind());
         }
@@ -62,7 +65,11 @@ fn assume_status(container: &mut Container, kind: Kind) {
 /// current status becomes the desired one, unless more actions are queued.
 fn fail(context: &Context<'_>, container: &mut Container, operation: &Operation, end: &End) -> Result<(), Fault> {
     match operation.kind() {
-        Kind::ContainerExecute => return Ok(()),
+        Kind::ContainerExecute | Kind::ContainerHeal => return Ok(()),
+        Kind::ContainerUpdate => {
+            container.rollout_failure = Some(end.reason.clone().unwrap_or_default());
+            return Ok(());
+        }
         Kind::ContainerCreate => container.set_status(ContainerStatus::Error),
         Kind::ContainerDelete if !end.observed => container.set_status(ContainerStatus::Error),
         _ => {}

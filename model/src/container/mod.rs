@@ -11,6 +11,7 @@ pub(crate) mod apply;
 pub(crate) mod completion;
 pub mod port;
 pub mod query;
+pub mod rollout;
 pub mod serving;
 pub mod volume;
 
@@ -20,7 +21,7 @@ pub use volume::Volume;
 
 use crate::{
     cluster_secrets::envelope::Envelope,
-    id::{ClusterId, ContainerId},
+    id::{ClusterId, ContainerId, OperationId},
     record::{Index, Record, id_serial_key, text_serial_key, texts_serial_key},
     tables::table,
     weight,
@@ -77,6 +78,21 @@ pub struct Container {
     /// The last observed state, if it [serves](ContainerSpec::serves).
     #[prost(message, optional, tag = "242")]
     pub serving: Option<Serving>,
+    /// The last [version](ContainerSpec::version) that all replicas have reached.
+    #[prost(uint64, tag = "250")]
+    pub settled_version: u64,
+    /// The last update, unless it has succeeded.
+    #[prost(message, optional, tag = "251")]
+    pub rollout: Option<OperationId>,
+    /// The reason why that update has failed.
+    #[prost(string, optional, tag = "252")]
+    pub rollout_failure: Option<String>,
+    /// The number of recent attempts to create lost replicas again.
+    #[prost(uint32, tag = "253")]
+    pub heals: u32,
+    /// The log time of the last one, in milliseconds.
+    #[prost(uint64, tag = "254")]
+    pub healed_ms: u64,
 }
 
 /// The fields of a container that the user sets.
@@ -118,6 +134,21 @@ pub struct ContainerSpec {
     /// The environment and the registry's password, encrypted.
     #[prost(message, optional, tag = "245")]
     pub envelope: Option<Envelope>,
+    /// The command line that replaces the image's entrypoint.
+    #[prost(string, optional, tag = "250")]
+    pub entrypoint: Option<String>,
+    /// `user` or `user:group`, by name or number.
+    #[prost(string, optional, tag = "251")]
+    pub user: Option<String>,
+    /// The CPU limit, in thousandths of a CPU.
+    #[prost(uint32, optional, tag = "252")]
+    pub millicpus: Option<u32>,
+    /// Labels the replicas that have these settings; 0 at the creation. It is random, because a counter would repeat after a restore.
+    #[prost(uint64, tag = "253")]
+    pub version: u64,
+    /// The spec that a rollback restores. Its confidential parts are in this spec's envelope.
+    #[prost(message, optional, boxed, tag = "254")]
+    pub previous: Option<Box<ContainerSpec>>,
 }
 
 impl ContainerSpec {
@@ -139,6 +170,11 @@ impl ContainerSpec {
     /// Returns whether it has a field of cluster version 15.
     pub(crate) fn is_extended(&self) -> bool {
         self.serves() || self.registry.is_some() || self.envelope.is_some()
+    }
+
+    /// Returns whether it has an entrypoint, a user or a CPU limit.
+    pub(crate) fn has_process_settings(&self) -> bool {
+        self.entrypoint.is_some() || self.user.is_some() || self.millicpus.is_some()
     }
 
     /// Returns whether any volume must be attached to the container's node.

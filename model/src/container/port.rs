@@ -77,14 +77,15 @@ fn taken(context: &Context<'_>, command: &ContainerCreate) -> Result<BTreeSet<(b
     Ok(taken)
 }
 
-/// Returns a new container's ports, each with its host ports.
-pub(super) fn assign(context: &Context<'_>, cluster: &Cluster, command: &ContainerCreate) -> Result<Vec<Port>, Abort> {
+/// Returns a container's ports, each with its host ports. `own` are those that it has so far.
+pub(super) fn assign(context: &Context<'_>, cluster: &Cluster, command: &ContainerCreate, own: &[Port]) -> Result<Vec<Port>, Abort> {
     if command.spec.ports.is_empty() {
         return Ok(Vec::new());
     }
     // In swarm mode, each replica has a node of its own.
     let count = if cluster.coe == "swarm" { command.spec.replica_count() } else { 1 };
     let (mut ports, mut taken) = (Vec::from_iter(command.spec.ports.iter().map(|port| Port { count, ..*port })), taken(context, command)?);
+    taken.retain(|(udp, number)| !own.iter().any(|port| port.udp == *udp && port.host_ports().contains(number)));
     let (any, named): (Vec<_>, Vec<_>) = ports.iter_mut().partition(|port| port.host_port == 0);
     for port in named.into_iter().chain(any) {
         let conflict = |port: &Port| port.host_ports().find(|number| taken.contains(&(port.udp, *number)));

@@ -261,6 +261,10 @@ pub enum Kind {
     ClusterChange = 15,
     /// Replaces all masters with ones that start from a snapshot.
     ClusterRestore = 16,
+    /// Brings a container's replicas in line with its spec, one at a time.
+    ContainerUpdate = 17,
+    /// Creates a container's lost replicas again.
+    ContainerHeal = 18,
     /// Creates a node group.
     NodeGroupCreate = 80,
     /// Updates a node group.
@@ -294,6 +298,8 @@ impl Kind {
             Self::ContainerReboot => "container.reboot",
             Self::ContainerDelete => "container.delete",
             Self::ContainerExecute => "container.execute",
+            Self::ContainerUpdate => "container.update",
+            Self::ContainerHeal => "container.heal",
             Self::ClusterResize => "cluster.resize",
             Self::ClusterUpgrade => "cluster.upgrade",
             Self::ClusterRotate => "cluster.rotate",

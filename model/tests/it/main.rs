@@ -5,6 +5,7 @@ mod accidents;
 mod cluster;
 mod cluster_secrets;
 mod container;
+mod container_rollout;
 mod damage;
 mod entry;
 mod event;

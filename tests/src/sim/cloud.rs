@@ -206,6 +206,7 @@ impl Cloud {
 fn seen(id: ContainerId, found: &Made) -> ObservedContainer {
     ObservedContainer {
         serving: None,
+        replicas: None,
         id,
         cluster: found.cluster,
         external_id: found.number.to_string(),

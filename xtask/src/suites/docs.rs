@@ -55,14 +55,16 @@ fn quickstart() -> Result<()> {
     let mut script = format!("trap 'set +e; {keep}; jobs -pr | xargs -r kill -KILL; wait' EXIT\nset -euxo pipefail\n");
     script.extend(files::read("docs/guide/quickstart.md")?.split("```sh\n").skip(1).filter_map(|block| block.split("```").next()));
     ensure!(script.contains(" busybox "), "the quickstart no longer runs busybox");
-    let script = script.replace(" busybox ", &format!(" {BUSYBOX} "));
+    let script = script.replace("busybox", BUSYBOX);
     // An empty environment keeps the caller's proxies, OS_* variables and settings out.
     let path = format!("{}:{}", files::target("debug"), search_path());
     let shell =
         cmd!("env -i HOME={work} TMPDIR={work} PATH={path} JEROBOAM__API__LISTEN={api} JEROBOAM__PEER__LISTEN={peer} bash -c {script}");
-    let output = shell.directory(&work).limit(35).read().with_context(|| files::tail(&format!("{work}/quickstart.log"), 18))?;
+    let output = shell.directory(&work).limit(90).read().with_context(|| files::tail(&format!("{work}/quickstart.log"), 18))?;
     say!("{output}");
-    for expected in ["CREATE_COMPLETE", "\nhello\n", "\nLinux\n", "cluster.delete succeeded"] {
+    for expected in
+        ["CREATE_COMPLETE", "\nhello\n", "\nLinux\n", "site is rolled back", "\nwelcome to release two\n", "cluster.delete succeeded"]
+    {
         ensure!(format!("{output}\n").contains(expected), "the quickstart's output lacks {expected:?}");
     }
     Ok(())

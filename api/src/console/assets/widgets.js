@@ -9,7 +9,7 @@ import { ago, dateTime, errorText, words } from './format.js';
 /** @type {[RegExp, Tone][]} */
 const TONES = [
   [/(COMPLETE|SUCCEEDED|^HEALTHY|^READY|^RUNNING)$/i, 'good'],
-  [/(IN_PROGRESS|OPEN|BEGUN|CREATING|DELETING|^STARTING)$/i, 'busy'],
+  [/(IN_PROGRESS|OPEN|BEGUN|CREATING|DELETING|^STARTING|^UPDATING)$/i, 'busy'],
   [/(FAILED|^ERROR|^RESTARTING)$/i, 'bad'],
   [/^(UNHEALTHY|DEGRADED)$/i, 'warn'],
 ];

@@ -15,17 +15,18 @@ use super::{
     operations,
     outcome::Ended,
     serving,
-    state::{Problem, State},
-    volume,
+    spec::{self, COMMAND_MAX},
+    state::{Problem, Rollout, State},
+    update, volume,
 };
 use crate::{
     error::Error,
     rest::{
         call::Call,
-        decode::{Fields, Object, Value},
+        decode::Fields,
         link::{self, Links},
         listing::{Listed, Listing},
-        patch::{self, Rules},
+        patch::Rules,
         query,
         reply::{Either, NoContent, Reply},
         time::Timestamp,
@@ -34,16 +35,10 @@ use crate::{
 
 const COLLECTION: &str = "containers";
 
-/// The longest command line.
-pub(super) const COMMAND_MAX: usize = 65_536;
-
-/// The smallest memory limit that engines accept, in bytes.
-const MEMORY_MIN: u64 = 4 << 20;
-
 const PATCH: Rules = Rules {
-    internal: &["bay_uuid", "status", "volumes", "ports", "restart_policy", "health_check", "replicas", "registry"],
+    internal: &["bay_uuid", "status", "volumes"],
     fixed: &["image"],
-    dictionaries: &["environment"],
+    dictionaries: &["environment", "ports", "health_check", "registry"],
 };
 
 #[derive(Serialize, JsonSchema)]
@@ -61,6 +56,18 @@ pub(crate) struct ContainerRow<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Problem<'a>")]
     problem: Option<Problem<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Rollout<'a>")]
+    rollout: Option<Rollout<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    entrypoint: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    user: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    cpus: Option<String>,
     memory: Option<&'a str>,
     environment: Option<&'a BTreeMap<String, String>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -83,6 +90,10 @@ impl<'a> ContainerRow<'a> {
             status_reason: container.status_reason.as_deref(),
             state: State::of(container),
             problem: Problem::of(container),
+            rollout: Rollout::of(container),
+            entrypoint: spec.entrypoint.as_deref(),
+            user: spec.user.as_deref(),
+            cpus: spec::cpus(spec),
             memory: spec.memory.as_deref(),
             environment: (!spec.environment.is_empty()).then_some(&spec.environment),
             volumes: spec.volumes.iter().map(volume::VolumeResponse::from).collect(),
@@ -140,45 +151,13 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<ContainerResponse<'sta
     reply(call, &operations::show(call, call.param(0)).await?)
 }
 
-/// Reads the fields common to create and update. `image_id` is the pre-2015 name of `image`.
-fn read(fields: &mut Fields, others: ContainerSpec) -> ContainerSpec {
-    let image = if fields.has("image_id") && !fields.has("image") { "image_id" } else { "image" };
-    let memory = fields.text("memory").some();
-    if memory.as_deref().is_some_and(|memory| bytes_of(memory).is_none_or(|bytes| bytes < MEMORY_MIN)) {
-        fields.add_error("memory must be a number with the unit b, k, m or g, and 4m at least");
-    }
-    ContainerSpec {
-        name: fields.text("name").or(String::new()),
-        image: fields.required(image),
-        command: fields.text_within("command", 1, COMMAND_MAX).some(),
-        memory,
-        environment: fields.dictionary("environment").or(BTreeMap::new()),
-        ..others
-    }
-}
-
-/// Parses a size such as `512m` into bytes.
-fn bytes_of(memory: &str) -> Option<u64> {
-    let lower = memory.to_ascii_lowercase();
-    let digits = lower.trim_end_matches(|char: char| char.is_ascii_alphabetic());
-    let unit = match lower.get(digits.len()..)? {
-        "" | "b" => 1,
-        "k" => 1 << 10,
-        "m" => 1 << 20,
-        "g" => 1 << 30,
-        _ => return None,
-    };
-    let number: u64 = digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| digits.parse().ok())??;
-    number.checked_mul(unit).filter(|bytes| i64::try_from(*bytes).is_ok())
-}
-
 /// Reads the cluster and the spec of a new container.
 fn read_new(fields: &mut Fields) -> (String, ContainerSpec) {
     fields.read_only(&["links", "created_at", "updated_at", "project_id", "user_id"]);
     fields.ignore(&["uuid", "status", "status_reason", "state", "problem", "exit_code"]);
     let cluster = if fields.has("cluster_uuid") && !fields.has("bay_uuid") { "cluster_uuid" } else { "bay_uuid" };
     let spec = ContainerSpec { volumes: volume::read(fields), ..ContainerSpec::default() };
-    let (cluster, spec) = (fields.required(cluster), read(fields, spec));
+    let (cluster, spec) = (fields.required(cluster), spec::read(fields, spec));
     (cluster, serving::read(fields, spec))
 }
 
@@ -202,28 +181,18 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<ContainerResponse<'s
     Ok(reply(call, &created.container)?.location(&href).replayed(created.replayed))
 }
 
-fn document(spec: &ContainerSpec) -> Object {
-    let environment = spec.environment.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
-    let fields = [
-        ("name", Value::Text(spec.name.clone())),
-        ("image", Value::Text(spec.image.clone())),
-        ("command", Value::text(spec.command.as_deref())),
-        ("memory", Value::text(spec.memory.as_deref())),
-        ("environment", Value::Map(environment)),
-    ];
-    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
-}
-
 /// `PATCH /v1/containers/{container}`
 pub(crate) async fn update(call: &Call<'_>) -> Result<Reply<ContainerResponse<'static>>, Error> {
-    let changed = operations::update(call, call.param(0), |spec| {
-        let mut fields = patch::apply(document(spec), &call.body, &PATCH)?;
-        let spec = read(&mut fields, spec.clone());
-        fields.finish()?;
-        Ok(spec)
-    })
-    .await
-    .map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
+    let force = call.query.flag("force")?.unwrap_or(false);
+    let change = |old: &Container| Ok(update::versioned(call, &old.spec, spec::patched(&old.spec, &call.body, &PATCH)?, force));
+    let changed = update::store(call, call.param(0), change).await.map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
+    Ok(reply(call, &changed.container)?.replayed(changed.replayed))
+}
+
+/// `POST /v1/containers/{container}/rollback`
+pub(crate) async fn rollback(call: &Call<'_>) -> Result<Reply<ContainerResponse<'static>>, Error> {
+    call.no_body()?;
+    let changed = update::store(call, call.param(0), update::rolled_back).await?;
     Ok(reply(call, &changed.container)?.replayed(changed.replayed))
 }
 
@@ -307,25 +276,4 @@ fn command(call: &Call<'_>) -> Result<String, Error> {
 pub(crate) async fn execute(call: &Call<'_>) -> Result<Reply<Executed>, Error> {
     let command = command(call)?;
     Reply::json(&operations::execute(call, call.param(0), command).await?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn memory_has_a_unit() {
-        for (text, bytes) in [
-            ("512m", Some(512 << 20)),
-            ("4M", Some(4 << 20)),
-            ("4194304", Some(4 << 20)),
-            ("4194304b", Some(4 << 20)),
-            ("1g", Some(1 << 30)),
-        ] {
-            assert_eq!(bytes_of(text), bytes, "{text}");
-        }
-        for bad in ["", "m", "-1m", "1t", "1mm", "1.5g", "99999999999999999999g", "18446744073709551615k", " 1m", "1 m"] {
-            assert_eq!(bytes_of(bad), None, "{bad}");
-        }
-    }
 }

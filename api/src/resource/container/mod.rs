@@ -15,5 +15,7 @@ pub(crate) mod owner;
 mod relay;
 mod serving;
 pub(crate) mod session;
+mod spec;
 mod state;
+mod update;
 pub(crate) mod volume;

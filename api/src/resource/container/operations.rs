@@ -4,7 +4,7 @@ use futures::StreamExt;
 use model::{
     Class, Command, NamePage, Page, View, cluster,
     cluster_secrets::DataKey,
-    command::{ContainerAct, ContainerCreate, ContainerUpdate},
+    command::{ContainerAct, ContainerCreate},
     container::{Container, ContainerSpec, query},
     defaults,
     id::{ClusterId, ContainerId, OperationId},
@@ -162,14 +162,14 @@ fn new_container(call: &Call<'_>, view: &(impl View + ?Sized), cluster: &str, sp
 }
 
 /// Earlier releases stored an environment without a key, so that still works. A registry's password is never stored in plain text.
-fn encrypt_spec(
+pub(super) fn encrypt_spec(
     call: &Call<'_>,
     view: &(impl View + ?Sized),
     (cluster, id): (ClusterId, ContainerId),
     spec: &mut ContainerSpec,
 ) -> Result<Option<DataKey>, Error> {
     let data_key = encrypt::encrypt_spec(call, view, (cluster, id.bytes()), spec)?;
-    if data_key.is_none() && spec.registry.is_some() {
+    if data_key.is_none() && (spec.registry.is_some() || spec.previous.as_ref().is_some_and(|previous| previous.registry.is_some())) {
         super::relay::require_upgrade(view)?;
         return Err(Error::busy("a registry login needs an encryption key on every member; the operator must set secrets.key_file"));
     }
@@ -177,47 +177,13 @@ fn encrypt_spec(
 }
 
 /// Reads the container after a write.
-async fn read_back(call: &Call<'_>, applied: &Applied) -> Result<WriteResult, Error> {
+pub(super) async fn read_back(call: &Call<'_>, applied: &Applied) -> Result<WriteResult, Error> {
     let reading = call.read_after(applied.index).await?;
     let container = query::by_id(&*reading.view, ContainerId::new(applied.object()))?;
     let gone = || Error::missing("the container was created but has since been deleted").replayed(applied.replayed);
     let mut container = encrypt::decrypted(call, &*reading.view, container.ok_or_else(gone)?)?;
     host::locate(&*reading.view, std::slice::from_mut(&mut container))?;
     Ok(WriteResult { container, replayed: applied.replayed })
-}
-
-/// Updates a container's record. The engine is not told.
-pub(super) async fn update(
-    call: &Call<'_>,
-    name: &str,
-    change: impl Fn(&ContainerSpec) -> Result<ContainerSpec, Error>,
-) -> Result<WriteResult, Error> {
-    call.allow_any("container:update")?;
-    let mut attempt = 1;
-    loop {
-        let reading = call.read_newest().await?;
-        if let Some(applied) = call.prior_outcome(&reading)? {
-            return read_back(call, &applied).await;
-        }
-        let stored = find(call, &*reading.view, name, "container:update")?;
-        call.check_revision(stored.revision)?;
-        let plain = encrypt::decrypted(call, &*reading.view, stored.clone())?.spec;
-        let mut spec = change(&plain)?;
-        if spec.name.is_empty() {
-            spec.name.clone_from(&plain.name);
-        }
-        let is_unchanged = spec == plain;
-        let data_key = encrypt_spec(call, &*reading.view, (stored.cluster, stored.id), &mut spec)?;
-        drop(reading);
-        // A new envelope would count as a change.
-        let spec = if is_unchanged && stored.spec.envelope.is_some() && data_key.is_some() { stored.spec } else { spec };
-        let command = ContainerUpdate { id: stored.id, expected_revision: stored.revision, spec, data_key };
-        match call.write(Command::ContainerUpdate(command)).await {
-            Ok(applied) => return read_back(call, &applied).await,
-            Err(error) if call.should_retry(attempt, &error) => attempt += 1,
-            Err(error) => return Err(error),
-        }
-    }
 }
 
 /// Proposes an action.

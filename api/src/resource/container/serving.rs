@@ -10,7 +10,7 @@ use model::container::{
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::rest::decode::Fields;
+use crate::rest::decode::{Fields, Value};
 
 const PORT_MAX: u32 = 65_535;
 const CHECK_COMMAND_MAX: usize = 4096;
@@ -103,7 +103,29 @@ impl<'a> From<&'a Container> for ServingResponse<'a> {
     }
 }
 
-/// Adds the fields to the spec of a new container.
+/// Returns the fields as a patch finds them. The login is left out, because its password is never shown.
+pub(super) fn document(spec: &ContainerSpec) -> [(&'static str, Value); 5] {
+    let object = |(name, text): (&str, &str), numbers: &[(&str, u32)]| {
+        let numbers = numbers.iter().map(|(name, number)| ((*name).to_owned(), Value::number(Some(*number))));
+        Value::Map(numbers.chain([(name.to_owned(), Value::text(Some(text)))]).collect())
+    };
+    let port =
+        |port: &Port| object(("protocol", port.protocol()), &[("container_port", port.container_port), ("host_port", port.host_port)]);
+    let check =
+        spec.health_check.as_ref().map_or(Value::Null, |HealthCheck { command, interval_s, timeout_s, retries, start_period_s }| {
+            let numbers = [("interval", *interval_s), ("timeout", *timeout_s), ("retries", *retries), ("start_period", *start_period_s)];
+            object(("command", command), &numbers)
+        });
+    [
+        ("ports", Value::List(spec.ports.iter().map(port).collect())),
+        ("restart_policy", Value::text(Some(spec.restart_policy().word()))),
+        ("health_check", check),
+        ("replicas", Value::number(spec.replicas)),
+        ("registry", Value::Null),
+    ]
+}
+
+/// Adds the fields to a spec.
 pub(super) fn read(fields: &mut Fields, spec: ContainerSpec) -> ContainerSpec {
     let restart_policy = match fields.choice("restart_policy", &["no", "on-failure", "always", "unless-stopped"]).some().as_deref() {
         None | Some("no") => RestartPolicy::No,

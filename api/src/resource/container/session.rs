@@ -17,9 +17,9 @@ use prost::Message as _;
 use serde_json::json;
 
 use super::{
-    classic::COMMAND_MAX,
     execution, operations, owner,
     relay::{self, Relay},
+    spec::COMMAND_MAX,
 };
 use crate::{
     error::Error,

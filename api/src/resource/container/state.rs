@@ -3,6 +3,7 @@
 use model::container::{Container, ContainerStatus, Wanted, serving::ContainerHealth};
 use schemars::JsonSchema;
 use serde::Serialize;
+use uuid::Uuid;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -10,6 +11,7 @@ use serde::Serialize;
 pub(super) enum State {
     Running,
     Starting,
+    Updating,
     Unhealthy,
     Degraded,
     Restarting,
@@ -25,12 +27,13 @@ impl State {
         // A stop ends the process with a signal, which is no failure.
         let has_failed = container.wanted() == Wanted::Running && container.exit_code.is_some_and(|code| code != 0);
         match container.status() {
+            ContainerStatus::Unknown => Self::Unknown,
+            _ if container.rollout.is_some() && container.rollout_failure.is_none() => Self::Updating,
             ContainerStatus::Running => Self::of_running(container),
             ContainerStatus::Stopped if has_failed => Self::Failed,
             ContainerStatus::Stopped => Self::Stopped,
             ContainerStatus::Paused => Self::Paused,
             ContainerStatus::Error => Self::Error,
-            ContainerStatus::Unknown => Self::Unknown,
         }
     }
 
@@ -46,6 +49,20 @@ impl State {
     }
 }
 
+/// An update that is running or has failed. Replicas may still have the earlier settings.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ContainerRollout")]
+pub(super) struct Rollout<'a> {
+    operation: Uuid,
+    failure: Option<&'a str>,
+}
+
+impl<'a> Rollout<'a> {
+    pub(super) fn of(container: &'a Container) -> Option<Self> {
+        container.rollout.map(|operation| Self { operation: operation.uuid(), failure: container.rollout_failure.as_deref() })
+    }
+}
+
 /// The reason why a container needs its user's attention.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ContainerProblem")]
@@ -56,15 +73,24 @@ pub(super) struct Problem<'a> {
 
 impl<'a> Problem<'a> {
     pub(super) fn of(container: &'a Container) -> Option<Self> {
+        if let Some(cause) = &container.rollout_failure {
+            // After a failed scaling, a rollback would undo the update before it.
+            let remedy = if container.is_settled() {
+                "The change has failed. Correct the cause, and scale or update the container again."
+            } else {
+                "The update has failed. Read the logs of that replica, then roll back or update again."
+            };
+            return Some(Self { cause, remedy });
+        }
         let reason = container.status_reason.as_deref();
         let (cause, remedy) = match State::of(container) {
-            State::Running | State::Starting | State::Paused | State::Stopped => return None,
+            State::Running | State::Starting | State::Updating | State::Paused | State::Stopped => return None,
             State::Unhealthy => ("the health check fails", "Read its logs, and run the health check's command in it."),
-            State::Degraded => ("some replicas do not run", "Read the logs of each replica. If one is missing, run the container anew."),
+            State::Degraded => ("some replicas do not run", "Read the logs of each replica. If one is missing, start the container."),
             State::Restarting | State::Failed => {
-                ("its process has ended", "Read its logs, and run it anew with a corrected command, environment or memory limit.")
+                ("its process has ended", "Read its logs, and update its command, environment or memory limit.")
             }
-            State::Error => ("the engine cannot run it", "Correct the cause, then delete the container and run it anew."),
+            State::Error => ("the engine cannot run it", "Correct the cause, and update the container with force."),
             // Without a reason, it is still being created.
             State::Unknown => (reason?, "Check the health of its cluster."),
         };

@@ -610,6 +610,7 @@ pub(super) const ROWS: &[Row] = &[
             .wrong(&[path(400, "/v1/pods/{pod}/execute"), path(409, "/v1/pods/{pod}/execute?command=fail")]),
     )
     .and(&["workloads::pod_serves_logs_and_runs_commands_once"]),
+    held("J-ROLLBACK-01", &[("POST", "/v1/containers/{container}/rollback")], &["containers::a_rollback_restores_the_last_settled_spec"]),
     held(
         "J-SESSION-01",
         &[("POST", "/v1/containers/{container}/sessions"), ("POST", "/v1/containers/{container}/sessions/{session}")],

@@ -6,15 +6,20 @@ use http::{Method, StatusCode};
 use serde_json::Value;
 
 use super::{
-    format::CONTAINER,
-    pass::Pass,
+    format::{CONTAINER, Change},
+    pass::{Pass, patch},
     project::{self, named, problem, uuid},
     read::Entry,
 };
 use crate::{
     Error,
     api::Request,
-    commands::{events::POLL, progress::Progress, render::inline},
+    commands::{
+        container::update::{await_rollout, keep_omitted},
+        events::POLL,
+        progress::Progress,
+        render::inline,
+    },
 };
 
 const CONTAINERS: &str = "containers";
@@ -60,18 +65,47 @@ impl Pass<'_> {
                 if pass.is_dry() && (live["state"] == "stopped" || live["state"] == "paused") {
                     eprintln!("jeroboam: warning: container {} is {}, and is left so", inline(&live["name"]), inline(&live["state"]));
                 }
-                pass.refuse_fixed(CONTAINER, entry, &live)
+                pass.update_container(entry, &live, template)
             })?;
         }
         Ok(())
     }
 
+    fn check_container(&mut self, entry: &Entry, fields: &Value, template: &Value) -> Result<(), Error> {
+        let Some((field, cause)) = invalid_field(fields, template) else { return Ok(()) };
+        self.line = entry.line(field);
+        Err(Error::Refused(cause.to_owned()))
+    }
+
+    fn update_container(&mut self, entry: &Entry, live: &Value, template: &Value) -> Result<(), Error> {
+        self.refuse_fixed(CONTAINER, entry, live)?;
+        let Some(mut changes) = self.changes(CONTAINER, Change::Patch, entry, live) else {
+            // The record matches as soon as an interrupted run's update is accepted.
+            return if live["state"] == "updating" && !self.flags.plan {
+                await_rollout(self.client, live, self.flags.timeout)
+            } else {
+                Ok(())
+            };
+        };
+        if let Some(check) = changes.get_mut("health_check") {
+            keep_omitted(check, &live["health_check"]);
+        }
+        // A password cannot be compared, and a new image may need the file's.
+        if entry.value["registry"]["password"].is_string() {
+            changes["registry"] = entry.value["registry"].clone();
+        }
+        let mut checked = changes.clone();
+        checked["volumes"] = live["volumes"].clone();
+        self.check_container(entry, &checked, template)?;
+        if self.is_dry() {
+            return Ok(());
+        }
+        await_rollout(self.client, &self.client.api.send(&patch(&[CONTAINERS, uuid(live)], &changes)?)?.body, self.flags.timeout)
+    }
+
     fn create_container(&mut self, entry: &Entry, cluster: &Value, template: &Value) -> Result<(), Error> {
         let (api, mut body) = (&self.client.api, self.creation(entry, &["image"])?);
-        if let Some((field, cause)) = invalid_field(&body, template) {
-            self.line = entry.line(field);
-            return Err(Error::Refused(cause.to_owned()));
-        }
+        self.check_container(entry, &body, template)?;
         if self.is_dry() {
             return Ok(());
         }
@@ -81,7 +115,7 @@ impl Pass<'_> {
         let started = api.send(&Request::new(Method::PUT, &[CONTAINERS, uuid(&created), "start"])?.waits_for_engine())?;
         if started.status == StatusCode::ACCEPTED {
             Progress::new(api, &self.client.cluster(uuid(cluster))?, self.flags.timeout)
-                .of_operation(&inline(&started.body["operation"]))?;
+                .of_container(&inline(&started.body["operation"]))?;
         }
         // A crash loop never leaves `starting`.
         let live = self.await_container(&created, |live| live["health"] != "starting" || problem(live).is_some())?;

@@ -134,22 +134,21 @@ const TAINT: &[Field] = &[
     required("effect", Choice(&["NoSchedule", "PreferNoSchedule", "NoExecute"])),
 ];
 
-/// All are fixed: `apply` does not roll out a change of a container.
 pub(super) const CONTAINER: &[Field] = &[
     required("name", Text),
-    field("image", Text, Fixed),
-    field("command", Text, Fixed),
-    field("entrypoint", Text, Fixed),
-    field("user", Text, Fixed),
-    field("cpus", Text, Fixed),
-    field("memory", Text, Fixed),
-    field("replicas", POSITIVE, Fixed),
-    field("restart_policy", Choice(&["no", "on-failure", "always", "unless-stopped"]), Fixed),
-    field("environment", Dictionary, Fixed),
-    field("ports", List(PORT), Fixed),
+    field("image", Text, Patch),
+    field("command", Text, Patch),
+    field("entrypoint", Text, Patch),
+    field("user", Text, Patch),
+    field("cpus", Text, Patch),
+    field("memory", Text, Patch),
+    field("replicas", Integer(1, 32), Patch),
+    field("restart_policy", Choice(&["no", "on-failure", "always", "unless-stopped"]), Patch),
+    field("environment", Dictionary, Patch),
+    field("ports", List(PORT), Patch),
     field("volumes", List(VOLUME), Fixed),
-    field("health_check", Object(HEALTH_CHECK), Fixed),
-    field("registry", Object(&[required("username", Text), field("password", Text, Ignored)]), Fixed),
+    field("health_check", Object(HEALTH_CHECK), Patch),
+    field("registry", Object(&[required("username", Text), field("password", Text, Ignored)]), Patch),
 ];
 
 const PORT: &[Field] =

@@ -4,14 +4,13 @@ use clap::Args;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{CONTAINERS, environment::Environment};
+use super::{CONTAINERS, settings::Settings};
 use crate::{
     Error,
     api::Request,
     commands::{
         Client, confirm,
         fields::{self, parse_pair},
-        serving::Serving,
     },
 };
 
@@ -23,16 +22,11 @@ pub(crate) struct Create {
     /// The new container's name
     #[arg(long)]
     name: Option<String>,
-    #[command(flatten)]
-    environment: Environment,
-    /// The memory limit, such as 64m
-    #[arg(long, short, value_name = "SIZE")]
-    memory: Option<String>,
     /// Mount a volume, as in /data,size=5 or NAME:/data:ro. The fields are size, type, name, id and read_only
     #[arg(long, short, value_name = "[NAME:]PATH[:ro][,FIELD=VALUE…]", value_parser = parse_volume)]
     volume: Vec<Value>,
     #[command(flatten)]
-    serving: Serving,
+    settings: Settings,
     /// The image, and then the command with its arguments [default: the image's command]
     #[arg(required = true, trailing_var_arg = true, value_name = "IMAGE [COMMAND]")]
     words: Vec<String>,
@@ -57,11 +51,11 @@ fn parse_volume(text: &str) -> Result<Value, String> {
 impl Create {
     pub(super) fn request(&self, client: &Client) -> Result<Request, Error> {
         let mut body = json!({
-            "bay_uuid": self.cluster, "name": self.name, "image": self.words.first(), "memory": self.memory,
-            "command": fields::command_line(self.words.get(1..).unwrap_or_default())?, "environment": self.environment.read()?,
+            "bay_uuid": self.cluster, "name": self.name, "image": self.words.first(),
+            "command": fields::command_line(self.words.get(1..).unwrap_or_default())?,
             "volumes": Some(&self.volume).filter(|volumes| !volumes.is_empty()),
         });
-        self.serving.add_to(&mut body)?;
+        self.settings.add_to(&mut body)?;
         if let Some(name) = &self.name {
             confirm::unused_name(&client.api, CONTAINERS, name)?;
         }

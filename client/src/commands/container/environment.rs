@@ -26,7 +26,7 @@ fn parse_variable(text: &str) -> Result<Pair, String> {
         return parse_pair(text);
     }
     let exported = crate::environment().find(|(name, _)| name == text);
-    exported.ok_or_else(|| "must be KEY=VALUE, or the name of an exported variable".to_owned())
+    exported.ok_or_else(|| "it is not KEY=VALUE, and no variable of that name is exported".to_owned())
 }
 
 /// Returns `None` for a blank line or a comment.

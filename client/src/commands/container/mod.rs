@@ -3,12 +3,18 @@
 mod create;
 mod environment;
 mod run;
+mod settings;
+pub(super) mod update;
 
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use self::{create::Create, run::Run};
+use self::{
+    create::Create,
+    run::Run,
+    update::{Rollout, Update},
+};
 use super::{
     Client, Resolved,
     change::DEFAULT_TIMEOUT,
@@ -37,9 +43,20 @@ pub(crate) enum Container {
     /// Show a container
     Show(Target),
     /// Create a container and start it
-    Run(Run),
+    Run(Box<Run>),
     /// Create a stopped container
-    Create(Create),
+    Create(Box<Create>),
+    /// Change a container's settings, and replace its replicas one at a time
+    Update(Box<Update>),
+    /// Change the number of replicas
+    Scale {
+        #[command(flatten)]
+        rollout: Rollout,
+        /// The new number
+        count: u32,
+    },
+    /// Restore the settings from before the last update
+    Rollback(Rollout),
     /// Start a container
     Start(Target),
     /// Stop a container
@@ -97,7 +114,7 @@ fn perform(client: &Client, container: &Value, action: &str) -> Result<(), Error
     let response = client.api.send(&Request::new(Method::PUT, &[CONTAINERS, &resolved.uuid, action])?.waits_for_engine())?;
     if response.status == StatusCode::ACCEPTED {
         let cluster = client.cluster(&inline(&container["bay_uuid"]))?;
-        Progress::new(&client.api, &cluster, DEFAULT_TIMEOUT).of_operation(&inline(&response.body["operation"]))?;
+        Progress::new(&client.api, &cluster, DEFAULT_TIMEOUT).of_container(&inline(&response.body["operation"]))?;
     }
     Ok(())
 }
@@ -124,6 +141,7 @@ fn shortened(value: &Value) -> Value {
 /// Returns a container as a row of the list.
 fn row(container: &Value) -> Value {
     let details = [
+        container.get("rollout").map(|rollout| if rollout["failure"].is_null() { "updating" } else { "update failed" }.to_owned()),
         container["health"].as_str().map(str::to_owned),
         container["replicas"].as_u64().map(|count| format!("{}/{count}", container["running_replicas"])),
         container["exit_code"].as_i64().map(|code| format!("exit status {code}")),
@@ -174,6 +192,9 @@ impl Container {
             Self::Create(create) => {
                 client.confirm("container", &Resolved::new(&client.api.send(&create.request(client)?)?.body, 0)?, "created")
             }
+            Self::Update(update) => update.run(client),
+            Self::Scale { rollout, count } => rollout.scale(client, *count),
+            Self::Rollback(rollout) => rollout.roll_back(client),
             Self::Start(target) => act_on(target, "start", "started"),
             Self::Stop(target) => act_on(target, "stop", "stopped"),
             Self::Restart(target) => act_on(target, "reboot", "restarted"),

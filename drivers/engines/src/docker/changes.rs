@@ -47,16 +47,14 @@ impl Change {
 
 /// Applies the change to all replicas, and returns the container afterwards. One that fails does not keep the others from changing.
 pub(crate) async fn apply(client: &Client, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
-    let first = containers::find_owned(client, mark.cluster, id, 0).await?;
-    let other = async |index| apply_to(client, containers::find_owned(client, mark.cluster, id, index).await?, change).await;
-    let others = join_all((1..first.count).map(other));
-    let (first, others) = tokio::join!(apply_to(client, first, change), others);
-    let all = [first].into_iter().chain(others).collect::<Result<_, _>>()?;
+    let replicas = containers::owned_replicas(client, mark.cluster, id).await?.into_iter().filter(|replica| !replica.is_staged);
+    let changes = Vec::from_iter(replicas.map(|replica| apply_to(client, replica, change)));
+    let all = join_all(changes).await.into_iter().collect::<Result<_, _>>()?;
     replicas::combine(all).ok_or_else(|| containers::gone(id, 0))
 }
 
 /// Applies the change unless the replica is already in the target state.
-async fn apply_to(client: &Client, before: Replica, change: Change) -> Result<Replica, Error> {
+pub(super) async fn apply_to(client: &Client, before: Replica, change: Change) -> Result<Replica, Error> {
     if change.is_reached(before.observed.status) {
         return Ok(before);
     }

@@ -8,7 +8,10 @@ use bollard::{
 };
 use drivers_core::{DesiredContainer, Error, Mark, ObservedContainer, TaggedResource, limit, mark};
 use futures::{StreamExt, TryStreamExt, stream};
-use model::id::{ClusterId, ContainerId};
+use model::{
+    container::serving::MAX_REPLICAS,
+    id::{ClusterId, ContainerId},
+};
 
 use crate::docker::{
     client::{CallError, Client, with_timeout},
@@ -41,12 +44,28 @@ pub(crate) async fn find_owned(client: &Client, cluster: ClusterId, id: Containe
     check_owner(cluster, find_replica(client, id, index).await?.ok_or_else(|| gone(id, index))?)
 }
 
-/// Returns the container with all its replicas, if the first exists.
+/// Returns the container, if any of its replicas exists.
 pub async fn find(client: &Client, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
-    let Some(first) = find_replica(client, id, 0).await? else { return Ok(None) };
-    let others = stream::iter(1..first.count).map(|index| find_replica(client, id, index)).buffered(CONCURRENCY);
-    let others: Vec<Option<Replica>> = others.try_collect().await?;
-    Ok(replicas::combine(others.into_iter().flatten().chain([first]).collect()))
+    Ok(replicas::combine(find_replicas(client, id).await?))
+}
+
+/// Returns all replicas of a container, also staged ones.
+async fn find_replicas(client: &Client, id: ContainerId) -> Result<Vec<Replica>, Error> {
+    let first = find_replica(client, id, 0).await?;
+    let options = ListContainersOptionsBuilder::new().all(true).filters(&name::of_container(id)).build();
+    let reported = client.docker()?.list_containers(Some(options)).await.map_err(CallError::from)?;
+    // A container from a committed image inherits the labels, but not the name.
+    let prefix = format!("/{}-", name::container(id));
+    let others = reported.into_iter().filter(|other| other.names.iter().flatten().any(|name| name.starts_with(&prefix)));
+    let others = Vec::from_iter(others.filter_map(|other| other.id).take(2 * MAX_REPLICAS as usize));
+    let others = stream::iter(others).map(|other: String| async move { inspect(client, &other).await }).buffered(CONCURRENCY);
+    let others: Vec<_> = others.try_collect().await?;
+    Ok(first.into_iter().chain(others.into_iter().flatten().flatten()).collect())
+}
+
+/// Returns all replicas of a container, also staged ones. Fails unless they belong to the cluster.
+pub(crate) async fn owned_replicas(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<Vec<Replica>, Error> {
+    find_replicas(client, id).await?.into_iter().map(|replica| check_owner(cluster, replica)).collect()
 }
 
 /// Returns the error for a missing container.
@@ -135,23 +154,10 @@ async fn create_replica(
     })
 }
 
-/// Removes all replicas of a container. The first goes last, so that a repeated call still learns of the others.
+/// Removes all replicas of a container.
 pub(crate) async fn remove_replicas(client: &Client, cluster: ClusterId, id: ContainerId) -> Result<(), Error> {
-    let first = find_replica(client, id, 0).await?.map(|first| check_owner(cluster, first)).transpose()?;
-    // Without the first, which may have been removed by hand, the number of replicas is unknown.
-    if first.as_ref().is_none_or(|first| first.count > 1) {
-        let options = ListContainersOptionsBuilder::new().all(true).filters(&name::of_container(id)).build();
-        let reported = client.docker()?.list_containers(Some(options)).await.map_err(CallError::from)?;
-        let is_other = |reported: &ContainerSummary| {
-            let label = |key: &str| reported.labels.as_ref().and_then(|labels| labels.get(key));
-            label(mark::REPLICA).is_some() && label(mark::CLUSTER) == Some(&cluster.to_string())
-        };
-        remove_all(client, reported.into_iter().filter(is_other).collect()).await?;
-    }
-    match first {
-        Some(first) => remove(client, &first.observed.external_id).await,
-        None => Ok(()),
-    }
+    let replicas = owned_replicas(client, cluster, id).await?;
+    remove_all(client, replicas.into_iter().map(|replica| replica.observed.external_id).collect()).await.map(drop)
 }
 
 /// Removes a container by Docker's ID. A missing container is not an error.
@@ -168,11 +174,10 @@ pub async fn remove(client: &Client, external_id: &str) -> Result<(), Error> {
 
 /// Removes all containers with the cluster's label, even those with invalid other labels, and returns their number.
 pub async fn sweep(client: &Client, cluster: ClusterId) -> Result<usize, Error> {
-    remove_all(client, tagged(client, cluster).await?).await
+    remove_all(client, tagged(client, cluster).await?.into_iter().filter_map(|reported| reported.id).collect()).await
 }
 
-async fn remove_all(client: &Client, reported: Vec<ContainerSummary>) -> Result<usize, Error> {
-    let ids: Vec<String> = reported.into_iter().filter_map(|reported| reported.id).collect();
+async fn remove_all(client: &Client, ids: Vec<String>) -> Result<usize, Error> {
     let count = ids.len();
     let remove = |id: String| async move { remove(client, &id).await };
     stream::iter(ids).map(remove).buffer_unordered(CONCURRENCY).try_collect::<Vec<()>>().await?;

@@ -6,7 +6,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use drivers_core::{
     Access, Connector, DesiredCluster, DesiredContainer, Engine, Error, Execution, LogOptions, Mark, ObservedContainer, ObservedEngine,
-    Provisioned, Watch, cache::Cache, engine::Session, limit,
+    Provisioned, Watch,
+    cache::Cache,
+    engine::{Converging, Rollout, Session},
+    limit,
 };
 use futures::stream::BoxStream;
 use model::{
@@ -18,7 +21,7 @@ use tokio::time::Instant;
 use crate::docker::{
     changes::{self, Change},
     client::{CallError, Client, with_timeout},
-    containers, events, observe, output, session, volumes,
+    containers, events, observe, output, rollout, session, volumes,
 };
 
 /// The driver whose clusters run on the member's own engine.
@@ -83,6 +86,11 @@ impl Engine for DockerEngine {
     async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
         let create = containers::create(&self.client, mark, container, self.network.as_deref());
         with_timeout(limit::CREATE, "create the container", create).await
+    }
+
+    async fn converge(&self, mark: &Mark, container: &DesiredContainer, rollout: Rollout) -> Result<Converging, Error> {
+        let step = rollout::step(&self.client, mark, container, rollout, self.network.as_deref());
+        with_timeout(limit::CREATE, "update the container", Box::pin(step)).await
     }
 
     async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {

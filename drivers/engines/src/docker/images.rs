@@ -30,11 +30,10 @@ pub(crate) fn credentials(login: &RegistryLogin) -> DockerCredentials {
 
 /// Pulls the image after a create failed with 404. If the image exists, the 404 had another cause, and its `message` is the error.
 pub(crate) async fn pull_if_missing(docker: &bollard::Docker, image: &str, message: String) -> Result<(), Error> {
-    match docker.inspect_image(image, None::<InspectImageOptions>).await.map_err(CallError::from) {
-        Ok(_) => Err(Error::Refused(message)),
-        Err(CallError::Response(404, _)) => with_timeout(limit::PULL, "pull the image", pull(docker, image, None)).await,
-        Err(failure) => Err(failure.into()),
+    if exists(docker, image).await? {
+        return Err(Error::Refused(message));
     }
+    with_timeout(limit::PULL, "pull the image", pull(docker, image, None)).await
 }
 
 /// Pulls an image. The caller sets the timeout.
@@ -44,9 +43,17 @@ pub async fn pull(docker: &bollard::Docker, image: &str, login: Option<&Registry
     responses.try_for_each(|_| std::future::ready(Ok(()))).await.map_err(|failure| pull_error(image, failure.into()))
 }
 
-/// Asks the registry whether the login gives access to the image, without pulling it.
-pub(crate) async fn check_login(docker: &bollard::Docker, image: &str, login: &RegistryLogin) -> Result<(), Error> {
-    docker.inspect_registry_image(image, Some(credentials(login))).await.map(drop).map_err(|failure| pull_error(image, failure.into()))
+pub(crate) async fn exists(docker: &bollard::Docker, image: &str) -> Result<bool, Error> {
+    match docker.inspect_image(image, None::<InspectImageOptions>).await.map_err(CallError::from) {
+        Ok(_) => Ok(true),
+        Err(CallError::Response(404, _)) => Ok(false),
+        Err(failure) => Err(failure.into()),
+    }
+}
+
+/// Asks the registry whether the image can be pulled with this login.
+pub(crate) async fn check_access(docker: &bollard::Docker, image: &str, login: Option<&RegistryLogin>) -> Result<(), Error> {
+    docker.inspect_registry_image(image, login.map(credentials)).await.map(drop).map_err(|failure| pull_error(image, failure.into()))
 }
 
 fn pull_error(image: &str, failure: CallError) -> Error {

@@ -22,6 +22,8 @@ pub mod networks;
 pub(crate) mod observe;
 pub(crate) mod output;
 pub(crate) mod replicas;
+mod rollout;
+mod rollout_plan;
 pub(crate) mod session;
 pub mod spec;
 pub(crate) mod transport;

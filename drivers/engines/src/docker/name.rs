@@ -12,6 +12,9 @@ pub(crate) fn replica(id: ContainerId, index: u32) -> String {
     if index == 0 { container(id) } else { format!("jeroboam-{id}-{index}") }
 }
 
+/// Ends the name of a replica's successor, until it takes the replica's place.
+pub(crate) const STAGED: &str = "-next";
+
 /// Returns the name of a container's anonymous volume, by its index in the spec.
 pub fn own_volume(id: ContainerId, index: usize) -> String {
     format!("jeroboam-{id}-{index}")

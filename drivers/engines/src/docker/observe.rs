@@ -82,6 +82,7 @@ pub(crate) fn labelled(labels: &HashMap<String, String>) -> Option<ObservedConta
         image: String::new(),
         address: None,
         serving: None,
+        replicas: None,
     })
 }
 

@@ -10,7 +10,7 @@ use model::container::{
     serving::{ContainerHealth, Endpoint, MAX_REPLICAS},
 };
 
-use super::observe;
+use super::{name, observe};
 
 /// The restarts from which a replica counts as running only after [`STABLE`]. Otherwise a crash loop would look healthy between crashes.
 const LOOP_RESTARTS: i64 = 2;
@@ -22,8 +22,17 @@ const STABLE: SignedDuration = SignedDuration::from_secs(10);
 pub(crate) struct Replica {
     pub(crate) observed: ObservedContainer,
     pub(crate) index: u32,
-    /// The number of replicas that its container should have.
-    pub(crate) count: u32,
+    pub(crate) version: u64,
+    /// Whether it waits to take the place of the replica with its index.
+    pub(crate) is_staged: bool,
+    /// Its last start; `None` if it has never run, or was only listed.
+    pub(crate) started: Option<Timestamp>,
+    pub(crate) restarts: i64,
+}
+
+/// Returns the version of the spec in a replica's labels.
+pub(crate) fn version(labels: &HashMap<String, String>) -> u64 {
+    labels.get(mark::VERSION).and_then(|version| version.parse().ok()).unwrap_or(0)
 }
 
 /// Returns the number of replicas in the labels of a container that serves. The tenant may control the engine, so it is bounded.
@@ -43,7 +52,7 @@ pub(crate) fn shortfall(running: u32, count: u32, reason: Option<&str>) -> Strin
 
 impl Replica {
     pub(crate) fn only(observed: ObservedContainer) -> Self {
-        Self { observed, index: 0, count: 1 }
+        Self { observed, index: 0, version: 0, is_staged: false, started: None, restarts: 0 }
     }
 
     /// Converts an inspection. `host` stands for a port that is published on all addresses, and `now` is the engine's time.
@@ -51,7 +60,21 @@ impl Replica {
         let labels = reported.config.as_ref()?.labels.as_ref()?;
         let (count, index) = (count(labels), labels.get(mark::REPLICA).and_then(|index| index.parse().ok()).unwrap_or(0));
         let serving = count.map(|_| serving(&reported, host, now));
-        Some(Self { observed: ObservedContainer { serving, ..observe::container(reported)? }, index, count: count.unwrap_or(1) })
+        let started = reported.state.as_ref().and_then(|state| state.started_at.as_ref()?.parse::<Timestamp>().ok());
+        Some(Self {
+            index,
+            version: version(labels),
+            is_staged: reported.name.as_ref().is_some_and(|own| own.ends_with(name::STAGED)),
+            started: started.filter(|started| *started > Timestamp::UNIX_EPOCH),
+            restarts: reported.restart_count.unwrap_or(0),
+            observed: ObservedContainer { serving, ..observe::container(reported)? },
+        })
+    }
+
+    /// Returns its part of the container's state, also if it was created before the container had further replicas.
+    pub(crate) fn serving(&self) -> Serving {
+        let running = (self.observed.status == ContainerStatus::Running).into();
+        self.observed.serving.clone().unwrap_or(Serving { running, ..Serving::default() })
     }
 }
 
@@ -89,28 +112,26 @@ fn endpoints(ports: &PortMap, host: &str) -> Vec<Endpoint> {
 
 /// Combines the replicas of one container; `None` if there are none. It is running as long as one replica is.
 pub(crate) fn combine(mut replicas: Vec<Replica>) -> Option<ObservedContainer> {
-    replicas.sort_by_key(|replica| replica.index);
-    let count = replicas.first()?.count;
-    replicas.truncate(usize::try_from(count).ok()?);
-    let all = Vec::from_iter(replicas.into_iter().map(|replica| replica.observed));
-    let mut combined = all.first()?.clone();
+    replicas.sort_by_key(|replica| (replica.index, replica.is_staged));
+    replicas.dedup_by_key(|replica| replica.index);
+    replicas.truncate(usize::try_from(MAX_REPLICAS).ok()?);
+    // Labels cannot change, so after scaling they do not tell how many there should be.
+    let (count, existing) = (u32::try_from(replicas.len()).ok()?, replicas.iter().filter(|replica| !replica.is_staged).count());
+    let mut combined = ObservedContainer { replicas: existing.try_into().ok(), ..replicas.first()?.observed.clone() };
     if count == 1 {
         return Some(combined);
     }
+    let all =
+        Vec::from_iter(replicas.into_iter().map(|replica| ObservedContainer { serving: Some(replica.serving()), ..replica.observed }));
     let (parts, has) = (|| all.iter().filter_map(|one| one.serving.as_ref()), |status| all.iter().any(|one| one.status == status));
-    let (running, is_whole) = (parts().map(|part| part.running).sum(), u32::try_from(all.len()) == Ok(count));
+    let running = parts().map(|part| part.running).sum();
     let severity = |one: &&ObservedContainer| one.serving.as_ref().map(|serving| (serving.running == 0, serving.health));
     let reason = all.iter().rev().filter(|one| one.reason.is_some()).max_by_key(severity).and_then(|one| one.reason.as_deref());
-    let reason = if is_whole { reason } else { Some("a replica no longer exists on the engine") };
     let worst = parts().filter_map(|part| part.health).max();
     let health = worst.map(|worst| if running < count { ContainerHealth::Unhealthy.into() } else { worst });
     combined.serving = Some(Serving { running, health, endpoints: parts().flat_map(|part| part.endpoints.clone()).collect() });
-    combined.status =
-        match [ContainerStatus::Running, ContainerStatus::Paused, ContainerStatus::Error].into_iter().find(|status| has(*status)) {
-            Some(status) => status,
-            None if is_whole => combined.status,
-            None => ContainerStatus::Error,
-        };
+    let statuses = [ContainerStatus::Running, ContainerStatus::Paused, ContainerStatus::Error];
+    combined.status = statuses.into_iter().find(|status| has(*status)).unwrap_or(combined.status);
     let is_running = combined.status == ContainerStatus::Running;
     combined.reason = if is_running && running < count { Some(shortfall(running, count, reason)) } else { reason.map(str::to_owned) };
     combined.exit_code = all.iter().filter_map(|one| one.exit_code).max_by_key(|code| *code != 0).filter(|_| !is_running);
@@ -157,7 +178,7 @@ mod tests {
     fn a_replica_that_is_missing_or_down_never_counts_as_healthy() {
         let up = |index| replica(index, "running", "healthy", 0);
         let describe = |replicas| {
-            let ObservedContainer { status, reason, exit_code, serving, .. } = combine(replicas).unwrap();
+            let ObservedContainer { status, reason, exit_code, serving, .. } = combine(replicas).unwrap().expecting(2);
             let serving = serving.unwrap();
             let ports = Vec::from_iter(serving.endpoints.iter().map(|endpoint| format!("{}:{}", endpoint.host, endpoint.port)));
             format!("{status:?} {:?} {exit_code:?} {ports:?} {}", serving.health.map(|_| serving.health()), reason.unwrap_or_default())
@@ -171,7 +192,7 @@ mod tests {
             ),
             (vec![up(1)], r#"Running Some(Unhealthy) None ["192.0.2.1:30001"] 1 of 2 replicas are running; a replica no longer"#),
             (vec![replica(0, "exited", "healthy", 3), replica(1, "exited", "healthy", 0)], "Stopped None Some(3) [] ended"),
-            (vec![replica(0, "created", "", 0)], "Error None None [] a replica no longer"),
+            (vec![replica(0, "created", "", 0)], "Error None None [] 0 of 2 replicas are running; a replica no longer"),
         ] {
             let described = describe(replicas);
             assert!(described.starts_with(expected), "{described}");

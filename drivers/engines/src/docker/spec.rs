@@ -17,7 +17,8 @@ use crate::docker::{health_check, volumes};
 pub fn labels(mark: &Mark, desired: &DesiredContainer) -> HashMap<String, String> {
     let own = [(mark::CONTAINER, desired.id.to_string()), (mark::NAME, desired.spec.name.clone())];
     let replicas = desired.spec.serves().then(|| (mark::REPLICAS, desired.spec.replica_count().to_string()));
-    mark.labels().into_iter().chain(own).chain(replicas).map(|(key, value)| (key.to_owned(), value)).collect()
+    let version = (desired.spec.version != 0).then(|| (mark::VERSION, desired.spec.version.to_string()));
+    mark.labels().into_iter().chain(own).chain(replicas).chain(version).map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
 /// Lets the network's other containers resolve the name. One with a dot is left out, because it could hide a host of the internet.
@@ -25,6 +26,10 @@ fn alias(name: &str, network: &str) -> Option<NetworkingConfig> {
     let is_label = (1..=63).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     let endpoint = EndpointSettings { aliases: Some(vec![name.to_owned()]), ..EndpointSettings::default() };
     is_label.then(|| NetworkingConfig { endpoints_config: Some([(network.to_owned(), endpoint)].into()) })
+}
+
+pub(crate) fn nano_cpus(millicpus: u32) -> i64 {
+    i64::from(millicpus) * 1_000_000
 }
 
 fn port_bindings(desired: &DesiredContainer, replica: u32) -> PortMap {
@@ -55,6 +60,9 @@ pub(crate) fn body(mark: &Mark, desired: &DesiredContainer, replica: u32, networ
         hostname: Some(desired.id.to_string()),
         image: Some(image(&spec.image)?),
         cmd,
+        // Docker drops the image's entrypoint for one empty word.
+        entrypoint: spec.entrypoint.as_deref().map(split_command).transpose()?,
+        user: spec.user.clone(),
         env: Some(environment(&spec.environment)?),
         labels: Some(labels),
         exposed_ports: ports.as_ref().map(|ports| ports.keys().cloned().collect()),
@@ -62,6 +70,7 @@ pub(crate) fn body(mark: &Mark, desired: &DesiredContainer, replica: u32, networ
         networking_config: network.and_then(|network| alias(&spec.name, network)),
         host_config: Some(HostConfig {
             memory,
+            nano_cpus: spec.millicpus.map(nano_cpus),
             port_bindings: ports,
             restart_policy: restart.map(|name| bollard::models::RestartPolicy { name: Some(name), maximum_retry_count: None }),
             mounts: Some(volumes::mounts(mark, desired)),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use drivers_core::{
     Connector, DesiredCluster, DesiredContainer, Engine, Error, Execution, LogOptions, Mark, ObservedContainer, ObservedEngine,
     Provisioned, Watch,
-    engine::{Drain, EngineNode, NodeDrain, NodeReport, Session},
+    engine::{Converging, Drain, EngineNode, NodeDrain, NodeReport, Rollout, Session},
     limit,
 };
 use futures::stream::BoxStream;
@@ -22,6 +22,7 @@ use super::{
     address::node_endpoint,
     nodes,
     observe::{self, ObservedService},
+    rollout,
     services::{self, Change, LAST_REQUEST_RESERVE, manager_error},
     volumes,
 };
@@ -131,6 +132,10 @@ impl Engine for SwarmEngine {
             services::create(&self.manager, mark, container, machine.as_deref()).await
         };
         with_timeout(limit::CREATE, "create the service", Box::pin(create)).await
+    }
+
+    async fn converge(&self, mark: &Mark, container: &DesiredContainer, rollout: Rollout) -> Result<Converging, Error> {
+        with_timeout(limit::CREATE, "update the service", Box::pin(rollout::step(&self.manager, mark, container, rollout))).await
     }
 
     async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {

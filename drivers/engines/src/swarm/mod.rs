@@ -16,6 +16,7 @@ mod engine;
 mod nodes;
 mod observe;
 mod ports;
+mod rollout;
 mod services;
 mod spec;
 mod volumes;

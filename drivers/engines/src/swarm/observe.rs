@@ -1,6 +1,6 @@
 //! Converts swarm services, tasks and nodes to observed state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bollard::models::{
     EndpointPortConfigProtocolEnum as Protocol, Node, NodeSpecAvailabilityEnum as Availability, NodeSpecRoleEnum as Role, NodeState,
@@ -28,7 +28,7 @@ pub(super) struct ObservedService {
     /// The task of the first replica that does not run, or else of the first. `None` if that replica has none yet.
     pub(super) task: Option<Task>,
     /// The task of each replica, in the order of their slots.
-    tasks: Vec<Task>,
+    pub(super) tasks: Vec<Task>,
 }
 
 /// Returns the task that shows a replica's state: its newest, or the one whose end the swarm is about to restart it for.
@@ -56,7 +56,11 @@ impl ObservedService {
     pub(super) fn of(service: Service, tasks: &[Task]) -> Self {
         let mut observed = Self { service, task: None, tasks: Vec::new() };
         let (count, mut slots) = (usize::try_from(observed.count()).unwrap_or(1), BTreeMap::<_, Vec<&Task>>::new());
-        for task in tasks.iter().filter(|task| task.service_id == observed.service.id) {
+        let tasks = Vec::from_iter(tasks.iter().filter(|task| task.service_id == observed.service.id));
+        // Scaling down leaves the ended tasks of the removed slots.
+        let kept = tasks.iter().filter(|task| task.desired_state.is_some_and(|state| state <= State::RUNNING));
+        let kept = BTreeSet::from_iter(kept.map(|task| task.slot));
+        for task in tasks.into_iter().filter(|task| kept.len() < count || kept.contains(&task.slot)) {
             slots.entry(task.slot.filter(|_| count > 1)).or_default().push(task);
         }
         let mut own = Vec::from_iter(slots.into_values().filter_map(telling));
@@ -202,7 +206,7 @@ impl ObservedService {
     }
 }
 
-fn state(task: &Task) -> Option<State> {
+pub(super) fn state(task: &Task) -> Option<State> {
     task.status.as_ref()?.state
 }
 

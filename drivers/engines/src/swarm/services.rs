@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bollard::{
-    models::{Service, Task, TaskState as State},
+    models::{Service, ServiceSpec, Task, TaskState as State},
     query_parameters::{ListServicesOptionsBuilder, ListTasksOptionsBuilder, UpdateServiceOptionsBuilder},
 };
 use drivers_core::{DesiredContainer, Error, Mark, ObservedContainer, limit};
 use model::{
-    container::ContainerStatus,
+    container::{ContainerStatus, RegistryLogin},
     id::{ClusterId, ContainerId},
 };
 use tokio::time::Instant;
@@ -157,7 +157,7 @@ fn check_owner(cluster: ClusterId, container: &ObservedContainer) -> Result<(), 
 }
 
 /// Fails if a newer owner has changed the service.
-fn check_epoch(observed: &ObservedService, container: &ObservedContainer, mark: &Mark) -> Result<(), Error> {
+pub(super) fn check_epoch(observed: &ObservedService, container: &ObservedContainer, mark: &Mark) -> Result<(), Error> {
     if observed.epoch() <= mark.epoch {
         return Ok(());
     }
@@ -182,7 +182,7 @@ pub(super) async fn create(
         ports::check_room(client, desired).await?;
         // Nodes pull only at a start, and then keep trying.
         if let Some(login) = &desired.spec.registry {
-            images::check_login(&client.docker()?, &crate::docker::spec::image(&desired.spec.image)?, login).await?;
+            images::check_access(&client.docker()?, &crate::docker::spec::image(&desired.spec.image)?, Some(login)).await?;
         }
         let credentials = desired.spec.registry.as_ref().map(images::credentials);
         match client.docker()?.create_service(definition.clone(), credentials).await.map_err(CallError::from) {
@@ -220,18 +220,28 @@ pub(super) async fn change(client: &Client, mark: &Mark, id: ContainerId, change
     }
 }
 
-/// Updates the service at the observed version. A version conflict is `Ok`, and the caller reads the service again.
 async fn request(client: &Client, observed: &ObservedService, mark: &Mark, id: ContainerId, change: Change) -> Result<(), Error> {
+    let replicas = if change == Change::Stop { 0 } else { observed.count().into() };
+    let wanted = spec::changed(observed.service.spec.clone().unwrap_or_default(), mark, replicas, change != Change::Stop);
+    update(client, observed, id, wanted, None).await
+}
+
+/// Updates the service at the observed version. A version conflict is `Ok`, and the caller reads the service again.
+pub(super) async fn update(
+    client: &Client,
+    observed: &ObservedService,
+    id: ContainerId,
+    wanted: ServiceSpec,
+    login: Option<&RegistryLogin>,
+) -> Result<(), Error> {
     let version = |service: &Service| service.version.as_ref().and_then(|version| version.index);
-    let (Some(external_id), Some(desired), Some(read)) = (&observed.service.id, &observed.service.spec, version(&observed.service)) else {
+    let (Some(external_id), Some(read)) = (&observed.service.id, version(&observed.service)) else {
         return Err(Error::Broken(format!("the swarm returned the service {} without a version", name::container(id))));
     };
     let number = i32::try_from(read).map_err(|_| Error::Broken(format!("the version {read} of a service is too high")))?;
     let options = UpdateServiceOptionsBuilder::new().version(number).build();
-    let replicas = if change == Change::Stop { 0 } else { observed.count().into() };
-    let wanted = spec::changed(desired.clone(), mark, replicas, change != Change::Stop);
     let docker = client.docker()?;
-    match docker.update_service(external_id, wanted, options, None).await.map_err(CallError::from) {
+    match docker.update_service(external_id, wanted, options, login.map(images::credentials)).await.map_err(CallError::from) {
         Ok(_) => Ok(()),
         Err(CallError::Response(404, _)) => Err(gone(id)),
         Err(failure @ CallError::Response(..)) => {

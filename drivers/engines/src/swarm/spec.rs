@@ -27,7 +27,9 @@ pub(super) fn service(mark: &Mark, desired: &DesiredContainer, machine: Option<&
     let mut labels = spec::labels(mark, desired);
     let container = TaskSpecContainerSpec {
         image: Some(spec::image(&spec.image)?),
+        command: spec.entrypoint.as_deref().map(spec::split_command).transpose()?,
         args,
+        user: spec.user.clone(),
         env: Some(spec::environment(&spec.environment)?),
         hostname: Some(desired.id.to_string()),
         // These labels identify the container's events.
@@ -38,7 +40,8 @@ pub(super) fn service(mark: &Mark, desired: &DesiredContainer, machine: Option<&
         ..TaskSpecContainerSpec::default()
     };
     labels.extend(container.healthcheck.as_ref().map(|check| (HEALTH_CHECK.to_owned(), serde_json::json!(check).to_string())));
-    let limits = memory.map(|bytes| Limit { memory_bytes: Some(bytes), ..Limit::default() });
+    let limits = Limit { memory_bytes: memory, nano_cpus: spec.millicpus.map(spec::nano_cpus), ..Limit::default() };
+    let limits = Some(limits).filter(|limits| *limits != Limit::default());
     let condition = match spec.restart_policy() {
         RestartPolicy::No => Condition::NONE,
         RestartPolicy::OnFailure => Condition::ON_FAILURE,
@@ -83,6 +86,8 @@ pub(super) fn changed(mut desired: ServiceSpec, mark: &Mark, replicas: i64, forc
     let labels = desired.labels.get_or_insert_default();
     labels.extend(mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)));
     desired.mode = Some(replicated(replicas));
+    // The pauses of a rollout would slow a restart.
+    desired.update_config = None;
     let check = health_check(&desired);
     let template = desired.task_template.get_or_insert_default();
     if let Some(container) = &mut template.container_spec {

@@ -56,7 +56,8 @@ fn a_file_converges_and_a_mistake_prevents_every_change() {
     assert_eq!(tenant.json("container show web")["status"], "Running");
     let grown = file.replace("count: 1", "count: 3").replace("none}", "none, tags: new}");
     for (old, new, message) in [
-        ("hunter2", "other", "f:8: container apps/web: environment cannot be changed"),
+        ("replicas: 1", "volumes: [{mount_path: /a}]", "f:8: container apps/web: volumes cannot be changed"),
+        ("replicas: 1", "memory: 1k", "f:8: container apps/web: memory must"),
         ("id: heat", "id: haet", "f:10: cluster big: template \"haet\" is not"),
         ("labels: {c: d}", "keypair: k", "f:12: cluster big: keypair cannot be changed"),
         ("{c: d}", "{c: e}", "f:12: cluster big: "),
@@ -88,7 +89,7 @@ fn an_export_plans_no_change() {
         let (name, text, pairs, count, flag) = input;
         let template = json!({"name": name, "coe": "swarm", "driver": "local", "image_id": "none", "tags": text, "labels": pairs});
         let container = json!({
-            "name": name, "image": "busybox", "environment": pairs, "ports": [{"container_port": count}], "memory": "64M",
+            "name": name, "image": "busybox", "environment": pairs, "ports": [{"container_port": count}], "memory": "64M", "cpus": "0.50",
             "restart_policy": if flag { "unless-stopped" } else { "on-failure" }, "registry": {"username": name, "password": text},
         });
         let group = json!({"name": name, "node_count": count, "labels": pairs, "merge_labels": flag});

@@ -13,9 +13,9 @@ use super::{
 };
 use crate::group::wait_until;
 
-const SERVER: &str = "sh -c 'trap exit TERM; httpd -h /etc; sleep 600 & wait'";
+pub(super) const SERVER: &str = "sh -c 'trap exit TERM; httpd -h /etc; sleep 600 & wait'";
 
-fn with_cluster(test: impl FnOnce(&Tenant)) {
+pub(super) fn with_cluster(test: impl FnOnce(&Tenant)) {
     if has_docker(&[]) {
         let tenant = Tenant::with_docker(1);
         let _cluster = Cluster::create(&tenant, DOCKER, "");
@@ -48,7 +48,8 @@ fn a_job_finds_its_server_and_returns_its_exit_status() {
         let (status, output, errors) =
             tenant.piped(&format!("container run --cluster web --rm --env-file - {BUSYBOX} {job}"), b"FILE=passwd\r\n".to_vec());
         assert!(status == Some(7) && String::from_utf8_lossy(&output).contains("root:x:0"), "{status:?} {errors}");
-        tenant.fails(&format!("container run --cluster web --name site {BUSYBOX} no-such-program"), 1, "no-such-program");
+        let (status, _, errors) = tenant.piped(&format!("container run --cluster web --name site {BUSYBOX} no-such-program"), Vec::new());
+        assert!(status == Some(1) && errors.contains("already exists") && errors.contains("no-such-program"), "{errors}");
         assert_eq!(Vec::from_iter(tenant.json("container ps").as_array().unwrap().iter().map(|row| &row["state"])), ["running"]);
 
         assert_eq!(tenant.text(&format!("container run --cluster web --name kept --wait {BUSYBOX} echo hello")), "hello\n");

@@ -37,6 +37,14 @@ impl Cluster {
         cluster
     }
 
+    pub(super) fn swarm(tenant: &Tenant) -> Self {
+        let cluster = Self::create(tenant, "template create docker --coe swarm-mode --driver local --image jeroboam/swarm-node:1", "");
+        wait_until("the nodes have their image", || {
+            cluster.containers().iter().all(|node| docker(&["exec", node, "docker", "images"]).contains("jeroboam/busybox"))
+        });
+        cluster
+    }
+
     /// Returns the names of its Docker containers, in order.
     pub(super) fn containers(&self) -> Vec<String> {
         let listed = docker(&["ps", "--all", "--format", "{{.Names}}", "--filter", &format!("label=jeroboam.cluster={}", self.0)]);
@@ -46,7 +54,8 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        let script = "docker ps -aq --filter $0 | xargs -r docker rm -fv; docker network ls -q --filter $0 | xargs -r docker network rm";
+        let script = "docker ps -aq --filter $0 | xargs -r docker rm -fv; docker network ls -q --filter $0 | xargs -r docker network rm
+            docker volume ls -q --filter $0 | xargs -r docker volume rm";
         let _removed = Command::new("sh").args(["-c", script, &format!("label=jeroboam.cluster={}", self.0)]).output();
     }
 }
@@ -59,7 +68,7 @@ impl Tenant {
     }
 
     /// Returns the index of the member that owns the only cluster.
-    fn owner(&self) -> usize {
+    pub(super) fn owner(&self) -> usize {
         let status = self.members.iter().map(|member| member.ask(&["status", "--json"])).find(|output| output.status.success()).unwrap();
         let status: Value = serde_json::from_slice(&status.stdout).unwrap();
         usize::try_from(status["bays"][0]["owner"].as_u64().unwrap()).unwrap() - 1
@@ -88,7 +97,7 @@ impl Tenant {
     }
 }
 
-fn answers(address: &str) -> bool {
+pub(super) fn answers(address: &str) -> bool {
     let mut response = String::new();
     let asked = TcpStream::connect(address).and_then(|mut stream| {
         stream.set_read_timeout(Some(Duration::from_secs(10)))?;
@@ -98,7 +107,7 @@ fn answers(address: &str) -> bool {
     asked.is_ok() && response.contains("root:x:0")
 }
 
-fn addresses(container: &Value) -> Vec<String> {
+pub(super) fn addresses(container: &Value) -> Vec<String> {
     container["ports"][0]["addresses"].as_array().unwrap().iter().map(|address| address.as_str().unwrap().to_owned()).collect()
 }
 
@@ -262,10 +271,7 @@ fn replicas_and_sessions_on_real_nodes_of_a_swarm() {
         return;
     }
     let tenant = Tenant::with_docker(2);
-    let cluster = Cluster::create(&tenant, "template create docker --coe swarm-mode --driver local --image jeroboam/swarm-node:1", "");
-    wait_until("the nodes have their image", || {
-        cluster.containers().iter().all(|node| docker(&["exec", node, "docker", "images"]).contains("jeroboam/busybox"))
-    });
+    let cluster = Cluster::swarm(&tenant);
     check_replicas_and_sessions(&tenant);
     tenant.fails(&format!("container run --cluster web --replicas 3 -p 80 {BUSYBOX}"), 1, "but the swarm has 2");
 

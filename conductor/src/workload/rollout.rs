@@ -1,0 +1,93 @@
+//! Drives an engine through the update of a container, or the creation of its lost replicas.
+
+use std::time::Duration;
+
+use drivers_core::{
+    DesiredContainer, Error, Mark, ObservedContainer, Progress,
+    engine::{Converging, Rollout},
+};
+use model::{
+    container::{Container, ContainerSpec, Wanted, query},
+    operation::Kind,
+};
+
+use super::{encryption, volumes::ContainerHost};
+use crate::reconcile::pacer::Pacer;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Bounds the calls to an engine that accepts changes without making them.
+const STEP_INTERVAL: Duration = Duration::from_millis(20);
+
+fn is_swarm_mode(home: &ContainerHost<'_>) -> bool {
+    home.cluster.template.coe == "swarm-mode"
+}
+
+/// Creates the lost replicas of a container that serves, so that a start can run them.
+pub(super) async fn restore(home: &ContainerHost<'_>, mark: &Mark, container: &Container, pacer: &mut Pacer<'_>) -> Result<(), Error> {
+    // A service has one template for all its tasks, so a start would spread the failed settings.
+    if is_swarm_mode(home) && !container.is_settled() && container.rollout_failure.is_some() {
+        return Err(Error::State("the container's last update has failed; roll back first".to_owned()));
+    }
+    let count = container.spec.replica_count();
+    let is_service = container.spec.serves() && container.engine_id.is_some();
+    if is_service && home.engine.container(container.id).await?.is_none_or(|seen| seen.lacks(count)) {
+        Box::pin(converge(home, mark, Kind::ContainerStart, container, pacer)).await?;
+    }
+    Ok(())
+}
+
+/// Returns when the replicas match the record. The operation's deadline ends it otherwise.
+pub(super) async fn converge(
+    home: &ContainerHost<'_>,
+    mark: &Mark,
+    kind: Kind,
+    container: &Container,
+    pacer: &mut Pacer<'_>,
+) -> Result<ObservedContainer, Error> {
+    let mut container = encryption::decrypted(home.shared, container).await?;
+    let (only_heals, is_proven) = (kind != Kind::ContainerUpdate, container.is_settled());
+    // Healing must not spread an update that has failed.
+    if let Some(previous) = container.spec.previous.take().filter(|_| only_heals && !is_proven) {
+        container.spec = ContainerSpec { name: container.spec.name.clone(), replicas: container.spec.replicas, ..*previous };
+    }
+    let desired = desired(home, mark, &container, pacer).await?;
+    // The creation has failed, and only a creation chooses the node for a service's volumes.
+    if is_swarm_mode(home) && container.engine_id.is_none() {
+        home.engine.create(mark, &desired).await?;
+    }
+    let starts = kind != Kind::ContainerStart && should_run(home, &container).await?;
+    loop {
+        let pause = match home.engine.converge(mark, &desired, Rollout { starts, is_proven, only_heals }).await? {
+            Converging::Done(seen) => return Ok(*seen),
+            Converging::Changed => STEP_INTERVAL,
+            Converging::Waiting(_) if starts && !should_run(home, &container).await? => {
+                return Err(Error::State("the container was stopped before all replicas were ready".to_owned()));
+            }
+            Converging::Waiting(reason) => {
+                pacer.report(&reason).await;
+                POLL_INTERVAL
+            }
+        };
+        pacer.called(Some(pause)).await?;
+    }
+}
+
+async fn desired(home: &ContainerHost<'_>, mark: &Mark, container: &Container, pacer: &mut Pacer<'_>) -> Result<DesiredContainer, Error> {
+    // A service keeps its node and its mounts.
+    if is_swarm_mode(home) && container.engine_id.is_some() {
+        return Ok(container.into());
+    }
+    loop {
+        match home.with_volumes(mark, container).await? {
+            Progress::Done(desired) => return Ok(desired),
+            Progress::Working { poll_after } => pacer.pause(poll_after).await?,
+        }
+    }
+}
+
+/// Reads the record again, so that a queued stop need not wait for health checks.
+async fn should_run(home: &ContainerHost<'_>, container: &Container) -> Result<bool, Error> {
+    let view = home.shared.view().await.map_err(|error| Error::Broken(error.to_string()))?;
+    let current = query::by_id(&*view, container.id).map_err(|fault| Error::Broken(fault.to_string()))?;
+    Ok(current.is_some_and(|current| matches!(current.wanted(), Wanted::Running | Wanted::Paused)))
+}

@@ -1,0 +1,108 @@
+//! Updates a service. The swarm itself replaces its tasks one at a time, and pauses at the first that fails.
+
+use bollard::models::{
+    ServiceSpec, ServiceSpecUpdateConfig, ServiceSpecUpdateConfigFailureActionEnum as FailureAction,
+    ServiceUpdateStatusStateEnum as UpdateState, Task, TaskSpec, TaskState,
+};
+use drivers_core::{
+    DesiredContainer, Error, Mark,
+    engine::{Converging, Rollout, SETTLE},
+    mark,
+};
+
+use super::{
+    observe::{ObservedService, state},
+    ports,
+    services::{self, Change},
+    spec,
+};
+use crate::docker::{self, Client, images, replicas};
+
+fn version(task: Option<&TaskSpec>) -> u64 {
+    task.and_then(|task| task.container_spec.as_ref()?.labels.as_ref()).map_or(0, replicas::version)
+}
+
+fn template(observed: &ObservedService) -> Option<&TaskSpec> {
+    observed.service.spec.as_ref()?.task_template.as_ref()
+}
+
+pub(super) async fn step(client: &Client, mark: &Mark, desired: &DesiredContainer, rollout: Rollout) -> Result<Converging, Error> {
+    let (observed, container) = match services::find_owned(client, mark.cluster, desired.id).await {
+        // Only the service knew the node of its volumes. On another node, it would start without its data.
+        Err(Error::Gone(_)) if desired.spec.volumes.is_empty() => {
+            return services::create(client, mark, desired, None).await.map(|_| Converging::Changed);
+        }
+        found => found?,
+    };
+    services::check_epoch(&observed, &container, mark)?;
+    if rollout.only_heals {
+        let container = if rollout.starts { Box::pin(services::change(client, mark, desired.id, Change::Start)).await? } else { container };
+        return Ok(Converging::Done(Box::new(container)));
+    }
+    let count = if rollout.starts { desired.spec.replica_count().into() } else { 0 };
+    if !observed.is_by(mark) || observed.replicas() != count {
+        check(client, &observed, desired, (&container.image, rollout)).await?;
+        services::update(client, &observed, desired.id, target(&observed, mark, desired, count)?, desired.spec.registry.as_ref()).await?;
+        return Ok(Converging::Changed);
+    }
+    let pending = if rollout.starts { progress(&observed, desired)? } else { None };
+    Ok(pending.map_or_else(|| Converging::Done(Box::new(container)), Converging::Waiting))
+}
+
+/// Refuses an update that would stop a working task in vain.
+async fn check(
+    client: &Client,
+    observed: &ObservedService,
+    desired: &DesiredContainer,
+    (old_image, rollout): (&str, Rollout),
+) -> Result<(), Error> {
+    ports::check_room(client, desired).await?;
+    let (up, down): (Vec<&Task>, Vec<&Task>) = observed.tasks.iter().partition(|task| state(task) == Some(TaskState::RUNNING));
+    let is_unfinished = up.iter().any(|task| version(task.spec.as_ref()) != version(template(observed)));
+    // The swarm takes the tasks in any order, and not the failed one first.
+    if is_unfinished && !down.is_empty() && !rollout.is_proven {
+        return Err(Error::State("a replica of an earlier update is not running; roll back first".to_owned()));
+    }
+    let (engine, image) = (client.docker()?, docker::spec::image(&desired.spec.image)?);
+    if image != old_image && !rollout.is_proven && !images::exists(&engine, &image).await? {
+        images::check_access(&engine, &image, desired.spec.registry.as_ref()).await.map_err(|error| Error::Refused(error.to_string()))?;
+    }
+    Ok(())
+}
+
+fn target(observed: &ObservedService, mark: &Mark, desired: &DesiredContainer, count: i64) -> Result<ServiceSpec, Error> {
+    let mut service = spec::changed(spec::service(mark, desired, None)?, mark, count, false);
+    let (old, new) = (template(observed).cloned().unwrap_or_default(), service.task_template.get_or_insert_default());
+    // The swarm replaces a task for any difference, so the marks stay those of the creation. A rollback then spares the old tasks.
+    (new.placement, new.force_update) = (old.placement, old.force_update);
+    let (old, new) = (old.container_spec.unwrap_or_default(), new.container_spec.get_or_insert_default());
+    let kept = old.labels.into_iter().flatten().filter(|(key, _)| key != mark::VERSION);
+    new.labels = Some(kept.chain(new.labels.take().and_then(|mut labels| labels.remove_entry(mark::VERSION))).collect());
+    new.mounts = old.mounts;
+    let settle = i64::try_from(SETTLE.as_nanos()).ok();
+    service.update_config = Some(ServiceSpecUpdateConfig {
+        parallelism: Some(1),
+        delay: settle,
+        monitor: settle,
+        failure_action: Some(FailureAction::PAUSE),
+        ..ServiceSpecUpdateConfig::default()
+    });
+    Ok(service)
+}
+
+/// Returns the reason to wait, if there is one.
+fn progress(observed: &ObservedService, desired: &DesiredContainer) -> Result<Option<String>, Error> {
+    let current = || observed.tasks.iter().filter(|task| version(task.spec.as_ref()) == desired.spec.version);
+    let update = observed.service.update_status.clone().unwrap_or_default();
+    let failed = current().find(|task| matches!(state(task), Some(TaskState::FAILED | TaskState::REJECTED)));
+    let ready = current().filter(|task| matches!(state(task), Some(TaskState::RUNNING | TaskState::COMPLETE))).count();
+    let count = desired.spec.replica_count();
+    // The swarm also pauses for a job that has ended well.
+    let is_finished_job = !desired.spec.serves() && current().any(|task| state(task) == Some(TaskState::COMPLETE));
+    if failed.is_some() || (update.state == Some(UpdateState::PAUSED) && !is_finished_job) {
+        let reason = failed.and_then(|task| task.status.as_ref()?.err.clone()).or(update.message).unwrap_or_default();
+        return Err(Error::State(format!("a replica has failed: {reason}")));
+    }
+    let is_done = u32::try_from(ready) == Ok(count) && update.state != Some(UpdateState::UPDATING);
+    Ok((!is_done).then(|| format!("{ready} of {count} replicas are up to date")))
+}

@@ -1,0 +1,173 @@
+//! Updates, scaling, rollbacks and lost replicas, on the real Docker Engine and on a real swarm.
+
+use std::time::Duration;
+
+use proptest::{prelude::*, strategy::ValueTree as _, test_runner::TestRunner};
+use serde_json::{Value, json};
+
+use super::{
+    DOCKER, Tenant,
+    habits::{SERVER, with_cluster},
+    registry::{BUSYBOX, docker, has_docker},
+    serving::{Cluster, addresses, answers},
+};
+use crate::group::wait_until;
+
+const SERVICE: &str = "-p 80 --restart always --health-cmd 'wget -q -O /dev/null http://127.0.0.1/passwd' --health-interval 1s";
+
+/// A variant of the tests' image, which is removed at the end.
+struct Image(String);
+
+impl Image {
+    fn with(change: &str) -> Self {
+        let (name, source) = (format!("jeroboam/variant:{}", crate::member::free_port()), docker(&["create", BUSYBOX]));
+        docker(&["commit", "--change", change, source.trim(), &name]);
+        docker(&["rm", source.trim()]);
+        Self(name)
+    }
+}
+
+impl Drop for Image {
+    fn drop(&mut self) {
+        let _removed = std::process::Command::new("docker").args(["rmi", "--force", &self.0]).output();
+    }
+}
+
+/// Returns `docker inspect` of each replica, in order.
+fn inspect(shown: &Value) -> Vec<Value> {
+    let ids = docker(&["ps", "-aq", "--filter", &format!("label=jeroboam.container={}", shown["uuid"].as_str().unwrap())]);
+    let mut replicas: Vec<Value> = serde_json::from_str(&docker(&Vec::from_iter(["inspect"].into_iter().chain(ids.lines())))).unwrap();
+    replicas.sort_by_key(|replica| replica["Name"].to_string());
+    replicas
+}
+
+/// Runs `change`, and fails if two of these addresses are down at once.
+fn with_one_down_at_most(all: &[String], change: impl FnOnce() + Send) {
+    std::thread::scope(|scope| {
+        let change = scope.spawn(change);
+        while !change.is_finished() {
+            let down = Vec::from_iter(all.iter().filter(|address| !answers(address)));
+            // The probes are not simultaneous, so the first must still be down after the second.
+            assert!(down.len() < 2 || answers(down[0]), "{down:?}");
+            std::thread::park_timeout(Duration::from_millis(100));
+        }
+    });
+}
+
+#[test]
+fn a_rollout_outlasts_its_owner_and_a_broken_image_stops_at_the_first_replica() {
+    if !has_docker(&[]) {
+        return;
+    }
+    let (next, broken) = (Image::with("ENV RELEASE=2"), Image::with(r#"ENTRYPOINT ["false"]"#));
+    let mut tenant = Tenant::with_docker(3);
+    let _cluster = Cluster::create(&tenant, DOCKER, "");
+    tenant.text(&format!("container run --cluster web --name site --replicas 3 -e KEY=old {SERVICE} {BUSYBOX} {SERVER}"));
+    let shown = tenant.until("site", |shown| shown["health"] == "healthy");
+    let second_port = shown["ports"][0]["host_port"].as_u64().unwrap() + 1;
+    tenant.fails(&format!("container update site -p {second_port}:80"), 1, "another replica has the host port");
+    let images = || Vec::from_iter(inspect(&shown).iter().map(|replica| replica["Config"]["Image"].clone()));
+    with_one_down_at_most(&addresses(&shown), || {
+        let owner = tenant.owner();
+        tenant.text(&format!("container update site --no-wait --image {}", next.0));
+        wait_until("a successor exists", || !docker(&["ps", "-aq", "--filter", &format!("ancestor={}", next.0)]).is_empty());
+        tenant.members[owner].kill();
+        tenant.until("site", |shown| shown["rollout"].is_null());
+        assert_eq!(images(), [next.0.as_str(); 3]);
+
+        let spared = inspect(&shown)[2]["Id"].clone();
+        tenant.fails(&format!("container update site -e KEY=new --image {}", broken.0), 1, "replica 1 of 3 has failed");
+        assert_eq!(images(), [&broken, &next, &next].map(|image| image.0.as_str()));
+        assert!(tenant.text("container list").contains("update failed"));
+        tenant.text("container rollback site");
+        assert!(images() == [next.0.as_str(); 3] && inspect(&shown)[2]["Id"] == spared);
+    });
+    assert_eq!(tenant.text("container exec site sh -c 'echo $KEY'"), "old\n");
+}
+
+#[test]
+fn an_update_keeps_all_volumes_and_a_refused_one_stops_nothing() {
+    with_cluster(|tenant| {
+        let image = Image::with("VOLUME /declared");
+        tenant.text(&format!("container run --cluster web --name db -v /own -v shared:/named {SERVICE} {} {SERVER}", image.0));
+        tenant.text("container exec db touch /declared/a /own/a /named/a");
+        let shown = tenant.json("container show db");
+        let before = inspect(&shown).remove(0);
+        tenant.fails("container update db --cpus 1024", 1, "CPUs");
+        assert_eq!(inspect(&shown)[0]["State"]["StartedAt"], before["State"]["StartedAt"]);
+        tenant.text("container update db --remove cpus -u 0:7 --entrypoint env");
+        assert_eq!(tenant.text("container exec db sh -c 'cat /declared/a /own/a /named/a && id -g'"), "7\n");
+        assert_eq!(inspect(&shown)[0]["Path"], "env");
+        tenant.text("container update db --no-wait --health-cmd false --health-start-period 1h");
+        tenant.until("db", |shown| shown["health"] == "starting");
+        tenant.text("container stop db");
+        assert!(tenant.json("container show db")["rollout"]["failure"].is_string(), "an unchecked update must not count as good");
+        tenant.text("container delete db");
+        let left = docker(&["volume", "ls", "-q"]);
+        for mount in before["Mounts"].as_array().unwrap() {
+            assert_eq!(left.contains(mount["Name"].as_str().unwrap()), mount["Destination"] == "/named", "{mount}");
+        }
+    });
+}
+
+/// `JEROBOAM_TEST_ROUNDS` draws further orders.
+#[test]
+fn after_any_sequence_of_commands_the_engine_runs_the_container_as_shown() {
+    let steps =
+        vec!["scale c 3", "scale c 1", "update c -e A=#", "update c -m 1#m --cpus 0.5", "rollback c", "stop c", "restart c", "lose"];
+    let (orders, mut runner) = (Just(steps).prop_shuffle(), TestRunner::deterministic());
+    let rounds = std::env::var("JEROBOAM_TEST_ROUNDS").map_or(1, |rounds| rounds.parse().unwrap());
+    let drawn = (0..rounds).flat_map(|_| orders.new_tree(&mut runner).unwrap().current());
+    with_cluster(|tenant| {
+        tenant.text(&format!("container run --cluster web --name c -e A=0 {SERVICE} {BUSYBOX} {SERVER}"));
+        let mut replicas = Vec::<Value>::new();
+        for (number, step) in ["update c --force", "lose"].into_iter().chain(drawn).enumerate() {
+            println!("{step}");
+            if step == "lose" {
+                docker(&["rm", "-f", replicas[number % replicas.len()]["Id"].as_str().unwrap()]);
+            }
+            if step != "lose" || replicas[0]["State"]["Running"] == false {
+                tenant.text(&format!("container {}", step.replace("lose", "start c").replace('#', &format!("{number:02}"))));
+            }
+            let shown = tenant.until("c", |shown| shown["state"] == "running" || (step != "lose" && shown["state"] == "stopped"));
+            replicas = inspect(&shown);
+            assert_eq!(replicas.len() as u64, shown["replicas"].as_u64().unwrap_or(1));
+            let memory = shown["memory"].as_str().map_or(0, |size| size.trim_end_matches('m').parse::<u64>().unwrap() << 20);
+            let (variable, cpus) = (format!("A={}", shown["environment"]["A"].as_str().unwrap()), u64::from(shown["cpus"] == "0.5"));
+            for replica in &replicas {
+                let limits = &replica["HostConfig"];
+                let actual = json!([replica["State"]["Running"], replica["Config"]["Env"][0], limits["Memory"], limits["NanoCpus"]]);
+                assert_eq!(actual, json!([shown["state"] == "running", variable, memory, cpus * 500_000_000]));
+            }
+            assert!(addresses(&shown).iter().all(|address| answers(address)), "{shown}");
+        }
+    });
+}
+
+#[test]
+fn rollouts_on_real_nodes_of_a_swarm() {
+    if !super::has_nodes("jeroboam/swarm-node:1") || !has_docker(&[]) {
+        return;
+    }
+    let tenant = Tenant::with_docker(1);
+    let cluster = Cluster::swarm(&tenant);
+    tenant.text(&format!("container run --cluster web --name site -e KEY=1 {SERVICE} {BUSYBOX} {SERVER}"));
+    tenant.text("container exec site touch /tmp/first");
+    tenant.text("container scale site 2");
+    tenant.text("container exec site test -e /tmp/first");
+    let shown = tenant.json("container show site");
+    let in_both = |script: &str| [1, 2].map(|replica| tenant.text(&format!("container exec --replica {replica} site sh -c '{script}'")));
+    with_one_down_at_most(&addresses(&shown), || {
+        tenant.text("container update site -e KEY=2 -u 0:7");
+        assert_eq!(in_both("touch /tmp/second; echo $KEY $(id -g)"), ["2 7\n"; 2]);
+        tenant.fails("container update site --entrypoint false", 1, "a replica has failed");
+        tenant.fails("container restart site", 1, "roll back first");
+        tenant.text("container rollback site");
+    });
+    assert_eq!(in_both("ls /tmp").concat(), "second\n");
+    tenant.text("container scale site 1");
+    assert_eq!(addresses(&tenant.json("container show site")).len(), 1);
+    let removal = format!("docker service rm jeroboam-{} 2>&1 || true", shown["uuid"].as_str().unwrap());
+    assert!(cluster.containers().iter().any(|node| docker(&["exec", node, "sh", "-c", &removal]).starts_with("jeroboam-")));
+    tenant.until("site", |shown| shown["state"] == "running");
+}
