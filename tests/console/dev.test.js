@@ -186,7 +186,7 @@ for (const width of [1280, 375]) {
     await page.getByText('No such cluster').waitFor();
   });
 
-  test(`an unhealthy container leads the first page, and its logs are searched and saved, at ${width} px`, async (t) => {
+  test(`a failed check and a crash loop lead the first page, and logs are searched and saved, at ${width} px`, async (t) => {
     const { api, token } = await startServer(t);
     const page = await openConsole(t, browser, api, width);
     const [problems, logs] = [region(page, 'Problems'), region(page, 'Logs')];
@@ -222,6 +222,14 @@ for (const width of [1280, 375]) {
     await page.getByRole('alert').getByText('no database').waitFor();
     await page.getByRole('link', { name: 'Its cluster' }).click();
     await region(page, 'Containers').getByRole('row', { name: 'no database' }).locator('.badge.warn', { hasText: 'Unhealthy' }).waitFor();
+    await assertLayout(page);
+
+    await button(page, 'Run container').click();
+    await page.getByRole('dialog').getByLabel('Restart').selectOption('always');
+    await submit(page, { Name: 'loop', Image: setting('BUSYBOX'), Command: 'false' });
+    await statusIs(page, 'Restarting');
+    await visit(page, '/overview');
+    await problems.getByRole('listitem').filter({ hasText: /loop.*Restarting.*\d+ restarts/s }).waitFor();
     await assertLayout(page);
   });
 }

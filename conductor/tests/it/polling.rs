@@ -144,6 +144,18 @@ async fn a_recent_status_saves_a_call_but_hides_no_failure() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_container_is_not_shown_as_running_while_its_engine_is_silent() {
+    let rig = Fixture::new().await;
+    let id = rig.created_container(rig.bay().await).await;
+    rig.act(id, model::operation::Kind::ContainerStart).await;
+    let has = |view: &dyn View, status| model::container::query::by_id(view, id).unwrap().filter(|record| record.status() == status);
+    rig.outside.hang();
+    assert!(rig.until("unknown", |view| has(view, ContainerStatus::Unknown)).await.status_reason.is_some());
+    rig.outside.heal();
+    assert_eq!(rig.until("running", |view| has(view, ContainerStatus::Running)).await.status_reason, None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn change_storm_gives_larger_entries_not_more() {
     let rig = Fixture::new().await;
     let template = rig.template(swarm()).await;

@@ -26,13 +26,17 @@ const SECRET: &str = "environment-value-91c2";
 const SERVER: &str = "sh -c 'trap exit TERM; httpd -h /etc; until rm /tmp/crash 2>/dev/null; do sleep 0.1; done; exit 3'";
 
 /// A cluster named `web` on the real engine. Whatever is left of it is removed at the end.
-pub(super) struct Cluster(String);
+pub(super) struct Cluster {
+    uuid: String,
+    deletion: Command,
+}
 
 impl Cluster {
     pub(super) fn create(tenant: &Tenant, template: &str, flags: &str) -> Self {
         tenant.text(template);
         tenant.text(&format!("cluster create web -t docker {flags}"));
-        let cluster = Self(tenant.json("cluster show web")["uuid"].as_str().unwrap().to_owned());
+        let uuid = tenant.json("cluster show web")["uuid"].as_str().unwrap().to_owned();
+        let cluster = Self { deletion: tenant.command(&format!("cluster delete {uuid} --retry-for 3s")), uuid };
         tenant.text("cluster wait web --timeout 10m");
         cluster
     }
@@ -47,16 +51,18 @@ impl Cluster {
 
     /// Returns the names of its Docker containers, in order.
     pub(super) fn containers(&self) -> Vec<String> {
-        let listed = docker(&["ps", "--all", "--format", "{{.Names}}", "--filter", &format!("label=jeroboam.cluster={}", self.0)]);
+        let listed = docker(&["ps", "--all", "--format", "{{.Names}}", "--filter", &format!("label=jeroboam.cluster={}", self.uuid)]);
         Vec::from_iter(std::collections::BTreeSet::from_iter(listed.lines().map(str::to_owned)))
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        // Otherwise its owner would create the removed containers again.
+        let _accepted = self.deletion.output();
         let script = "docker ps -aq --filter $0 | xargs -r docker rm -fv; docker network ls -q --filter $0 | xargs -r docker network rm
             docker volume ls -q --filter $0 | xargs -r docker volume rm";
-        let _removed = Command::new("sh").args(["-c", script, &format!("label=jeroboam.cluster={}", self.0)]).output();
+        let _removed = Command::new("sh").args(["-c", script, &format!("label=jeroboam.cluster={}", self.uuid)]).output();
     }
 }
 
