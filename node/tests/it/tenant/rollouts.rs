@@ -117,7 +117,11 @@ fn after_any_sequence_of_commands_the_engine_runs_the_container_as_shown() {
         vec!["scale c 3", "scale c 1", "update c -e A=#", "update c -m 1#m --cpus 0.5", "rollback c", "stop c", "restart c", "lose"];
     let (orders, mut runner) = (Just(steps).prop_shuffle(), TestRunner::deterministic());
     let rounds = std::env::var("JEROBOAM_TEST_ROUNDS").map_or(1, |rounds| rounds.parse().unwrap());
-    let drawn = (0..rounds).flat_map(|_| orders.new_tree(&mut runner).unwrap().current());
+    // Each round has a new container, because the pause before a lost replica returns keeps growing.
+    (0..rounds).for_each(|_| check_sequence(orders.new_tree(&mut runner).unwrap().current()));
+}
+
+fn check_sequence(drawn: Vec<&str>) {
     with_cluster(|tenant| {
         tenant.text(&format!("container run --cluster web --name c -e A=0 {SERVICE} {BUSYBOX} {SERVER}"));
         let mut replicas = Vec::<Value>::new();
