@@ -24,6 +24,8 @@ pub(crate) struct Error {
     kind: Kind,
     message: String,
     replayed: bool,
+    /// The header `Jeroboam-Error`, for causes that a client acts on. The body's `code` is Magnum's.
+    tag: Option<&'static str>,
     /// Whether the rest of the body stays unread, so that the connection cannot be reused.
     closes: bool,
     /// The internal cause. Logged, never sent.
@@ -68,7 +70,7 @@ impl Error {
     }
 
     fn of(kind: Kind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), replayed: false, closes: false, cause: None }
+        Self { kind, message: message.into(), replayed: false, tag: None, closes: false, cause: None }
     }
 
     pub(crate) fn class(class: Class, message: impl Into<String>) -> Self {
@@ -158,6 +160,12 @@ impl Error {
         self
     }
 
+    /// Names the cause in the header `Jeroboam-Error`. A tag promises that the request has had no effect.
+    pub(crate) fn tagged(mut self, tag: &'static str) -> Self {
+        self.tag = Some(tag);
+        self
+    }
+
     /// Closes the connection after the response.
     pub(crate) fn closing(mut self) -> Self {
         self.closes = true;
@@ -235,6 +243,9 @@ impl Error {
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         if self.replayed {
             headers.insert(HeaderName::from_static("jeroboam-replayed"), HeaderValue::from_static("true"));
+        }
+        if let Some(tag) = self.tag {
+            headers.insert(HeaderName::from_static("jeroboam-error"), HeaderValue::from_static(tag));
         }
         if self.closes || matches!(self.kind, Kind::Slow | Kind::TooLarge | Kind::Malformed) {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));

@@ -25,8 +25,8 @@ use crate::{
     error::Error,
     health, join, openapi,
     resource::{
-        catalog, certificate, cluster, container, credential, federation, keypair, mservice, node, nodegroup, operation, quota, snapshot,
-        stats, template,
+        caller, catalog, certificate, cluster, container, credential, federation, keypair, mservice, node, nodegroup, operation, quota,
+        snapshot, stats, template,
         workload::{
             self,
             classic::{KubernetesService, Pod, ReplicationController},
@@ -39,6 +39,7 @@ use crate::{
         reply::{Declared, Raw, Replies, Reply, UntypedReply},
         request,
         route::{Form, Matched, Route, Verb},
+        sequence,
     },
     watch,
 };
@@ -74,13 +75,13 @@ const BAYMODELS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_ke
 const BAYS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "bay_uuid"];
 const CONTAINERS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "container_uuid", "bay_ident", "problem"];
 const KEY_PAIRS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "x509keypair_uuid"];
-const PODS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "pod_uuid", "bay_ident"];
-const SERVICES: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "service_uuid", "bay_ident"];
-const RCS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "rc_uuid", "bay_ident"];
+const PODS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "pod_uuid", "bay_ident", "problem"];
+const SERVICES: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "service_uuid", "bay_ident", "problem"];
+const RCS: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "rc_uuid", "bay_ident", "problem"];
 /// Selects the bay of a single workload.
 const BAY: &[&str] = &["bay_ident"];
 const NODES: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "node_uuid"];
-const CLUSTERS: &[&str] = &["limit", "marker", "position", "name", "sort_dir", "sort_key", "status"];
+const CLUSTERS: &[&str] = &["limit", "marker", "position", "name", "problem", "sort_dir", "sort_key", "status"];
 const BULK_DELETE: &[&str] = &["cluster_template_id", "limit", "name", "status"];
 const EVENTS: &[&str] = &["after", "limit", "since", "type", "until"];
 const QUOTAS: &[&str] = &["all_tenants", "limit", "marker", "position", "sort_dir", "sort_key"];
@@ -109,6 +110,8 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Get "/v1/clustertemplates/{template}", NONE, Json, template::current::show),
     line!(Patch "/v1/clustertemplates/{template}", NONE, Json, template::current::update),
     line!(Delete "/v1/clustertemplates/{template}", NONE, Json, template::current::delete),
+    line!(Get "/v1/caller", NONE, Json, caller::show),
+    line!(Post "/v1/dry-runs", NONE, Json, sequence::run),
     line!(Get "/v1/catalog", NONE, Json, catalog::list),
     line!(Get "/v1/bays", BAYS, Json, cluster::classic::list),
     line!(Post "/v1/bays", NONE, Json, cluster::classic::create),
@@ -181,6 +184,8 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Delete "/v1/pods/{pod}", BAY, Json, workload::classic::delete::<Pod>),
     line!(Get "/v1/pods/{pod}/logs", &["bay_ident", "container"], Json, workload::classic::logs),
     line!(Put "/v1/pods/{pod}/execute", &["bay_ident", "command", "container"], Json, workload::classic::execute),
+    line!(Post "/v1/pods/{pod}/sessions", BAY, AnyType, container::session::pod_open),
+    line!(Post "/v1/pods/{pod}/sessions/{session}", BAY, Json, container::session::pod_input),
     line!(Get "/v1/pods/{pod}/{bay}", NONE, Json, workload::classic::show::<Pod>),
     line!(Patch "/v1/pods/{pod}/{bay}", NONE, Json, workload::classic::update::<Pod>),
     line!(Delete "/v1/pods/{pod}/{bay}", NONE, Json, workload::classic::delete::<Pod>),
@@ -265,6 +270,7 @@ static INTERNAL_ROUTES: &[Route] = &[
     line!(Post "/console/logout", NONE, Json, console::session::logout),
     line!(Get "/console/session", NONE, Json, console::session::show),
     line!(Get "/console/labels", NONE, Json, console::labels::list),
+    line!(Get "/console/choices/{kind}", NONE, Json, console::choices::list),
     line!(Get "/console/clusters/{cluster}", NONE, Json, console::features::show),
 ];
 

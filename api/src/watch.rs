@@ -171,7 +171,7 @@ async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply<Raw<EventStre
 /// Takes the permit for a response that lasts. Fails with 503.
 pub(crate) fn permit(call: &Call<'_>) -> Result<Permit, Error> {
     let permit = call.app.watches.take(&call.caller.project_id, call.admin);
-    permit.ok_or_else(|| Error::busy("too many open watches on this member; close some or retry later"))
+    permit.ok_or_else(|| Error::busy("too many open watches on this member; close some or retry later").tagged("too-many-streams"))
 }
 
 /// Returns a response that proxies neither cache nor buffer.

@@ -11,7 +11,7 @@ use model::{
     Command, MemberId,
     command::Balance,
     container,
-    id::{ClusterId, ContainerId},
+    id::{ClusterId, ContainerId, WorkloadId},
     nodegroup, operation,
     peer::{
         Ended, ExecuteRequest, Grant, GrantRequest, Granted, LogsRequest, ObserveClusterRequest, ObserveClusterResponse,
@@ -67,6 +67,7 @@ impl CallHandler for PeerService {
             method::STRAYS => orphans::find(&self.shared).await.map(encode).map_err(|error| Refused::transient(error.to_string())),
             method::LOOK_CONTAINER => self.container_status(decode::<ObserveContainerRequest>(body)?.container).await.map(encode),
             method::LOOK_CLUSTER => self.cluster_status(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
+            method::OWNER_READY => self.connect(decode::<ObserveClusterRequest>(body)?.cluster).await.map(|_| Bytes::new()),
             method::OBSTACLES => self.obstacles(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             method::SURVEY => self.survey(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             method::JOIN => self.join(&decode(body)?).await.map(encode),
@@ -192,6 +193,21 @@ impl PeerService {
         Ok((engine, container, worker))
     }
 
+    /// Returns a cluster's engine and worker.
+    async fn connect(&self, cluster: ClusterId) -> Result<(Arc<dyn Engine>, Arc<WorkerHandle>), Refused> {
+        let view = self.view().await?;
+        let (worker, cluster_view) = (self.owned(&view, cluster)?, self.cluster_view(&view, cluster)?);
+        drop(view);
+        Ok((poll::engine(&self.shared, &cluster_view).await.map_err(|error| to_refusal(&error))?, worker))
+    }
+
+    /// Returns a pod's cluster and name.
+    async fn pod(&self, id: WorkloadId) -> Result<(ClusterId, WorkloadName), Refused> {
+        let pod = workload::query::by_id(&*self.view().await?, id).map_err(|fault| Refused::new(fault.to_string()))?;
+        let pod = pod.ok_or_else(|| Refused::transient(format!("pod {id} not found on this member")))?;
+        Ok((pod.cluster, WorkloadName::from(&pod.spec)))
+    }
+
     async fn container_status(&self, id: ContainerId) -> Result<ObserveContainerResponse, Refused> {
         let (cluster_view, record, worker) = self.cluster_of(id).await?;
         // After a retryable refusal, the caller would show the last status as the current one.
@@ -286,23 +302,23 @@ impl PeerService {
     }
 
     async fn session(&self, request: SessionOpen) -> Result<ByteStream<Refused>, Refused> {
-        let (engine, container, worker) = self.engine_of(request.key.container).await?;
-        let opened =
-            self.shared.caller(container.cluster, worker.epoch, "session").makes(engine.session(container.cluster, &request)).await;
+        let opened = if let Some(pod) = request.key.pod {
+            let (cluster, name) = self.pod(pod).await?;
+            let (engine, worker) = self.connect(cluster).await?;
+            self.shared.caller(cluster, worker.epoch, "session").makes(engine.pod_session(&name, &request)).await
+        } else {
+            let (engine, container, worker) = self.engine_of(request.key.container).await?;
+            self.shared.caller(container.cluster, worker.epoch, "session").makes(engine.session(container.cluster, &request)).await
+        };
         // The command may have started, so no failure invites another attempt.
         let failed = |error: drivers_core::Error| futures::stream::iter([Ok(failure(&error))]).boxed();
         chunks(Ok(opened.map_or_else(failed, |session| self.sessions.add(request.key, session))))
     }
 
     async fn pod_logs(&self, request: PodLogsRequest) -> Result<ByteStream<Refused>, Refused> {
-        let view = self.view().await?;
-        let pod = workload::query::by_id(&*view, request.workload).map_err(|fault| Refused::new(fault.to_string()))?;
-        let pod = pod.ok_or_else(|| Refused::transient(format!("pod {} not found on this member", request.workload)))?;
-        let worker = self.owned(&view, pod.cluster)?;
-        let engine = poll::engine(&self.shared, &self.cluster_view(&view, pod.cluster)?).await.map_err(|error| to_refusal(&error))?;
-        drop(view);
-        let (name, options) = (WorkloadName::from(&pod.spec), LogOptions::default());
-        let caller = self.shared.caller(pod.cluster, worker.epoch, "logs");
+        let (cluster, name) = self.pod(request.workload).await?;
+        let (engine, worker) = self.connect(cluster).await?;
+        let (caller, options) = (self.shared.caller(cluster, worker.epoch, "logs"), LogOptions::default());
         chunks(caller.makes(engine.pod_logs(&name, request.container.as_deref(), &options)).await.map(outputs))
     }
 

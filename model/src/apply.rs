@@ -82,7 +82,7 @@ pub fn apply(tables: &mut dyn Tables, entry: &Entry<'_>) -> Result<Applied, Faul
     end(context, window, applied)
 }
 
-fn begin<'a>(tables: &'a mut dyn Tables, entry: &Entry<'_>) -> Result<Context<'a>, Fault> {
+pub(crate) fn begin<'a>(tables: &'a mut dyn Tables, entry: &Entry<'_>) -> Result<Context<'a>, Fault> {
     let mut meta = Meta::read(tables)?;
     meta.at_ms = meta.at_ms.max(entry.at_ms);
     Ok(Context {
@@ -247,6 +247,7 @@ fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
         Command::FleetSet(command) => catalog::fleet::set(context, command),
         Command::FleetAdvance(command) => catalog::fleet::advance(context, &command),
         Command::SpecEncrypt(command) => cluster_secrets::envelope::encrypt(context, command),
+        Command::WorkloadSession(command) => workload::apply::session(context, &command),
         Command::ContainerSession(command) => container::apply::session(context, &command),
         Command::SecretsRotate(command) => cluster_secrets::apply::rotate(context, &command),
     }

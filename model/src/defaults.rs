@@ -31,6 +31,9 @@ pub const CONTAINER_ACT_TIMEOUT_MS: u64 = 2 * 60 * 1000;
 /// Timeout of a workload operation, in milliseconds of log time. Pods may be slow to terminate.
 pub const WORKLOAD_TIMEOUT_MS: u64 = 5 * 60 * 1000;
 
+/// The size in bytes at which an engine's driver cuts the output of an execute. It appends a notice, so only cut output is longer.
+pub const EXECUTE_BYTES: u64 = 1024 * 1024;
+
 /// The COEs that a template may name.
 pub const COES: [&str; 4] = ["kubernetes", "swarm", "swarm-mode", "mesos"];
 

@@ -36,6 +36,8 @@ pub mod method {
     pub const LOOK_CONTAINER: &str = "container.look";
     /// [`super::ObserveClusterRequest`] → [`super::ObserveClusterResponse`].
     pub const LOOK_CLUSTER: &str = "cluster.look";
+    /// [`super::ObserveClusterRequest`] → nothing, if the owner has a client for the cluster's engine.
+    pub const OWNER_READY: &str = "cluster.ready";
     /// [`super::ObserveClusterRequest`] → [`super::Obstacles`].
     pub const OBSTACLES: &str = "cluster.obstacles";
     /// [`super::ObserveClusterRequest`] → [`crate::cluster::resync::Findings`].

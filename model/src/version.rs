@@ -26,7 +26,13 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 20;
+pub const VERSION: u32 = 21;
+
+/// The cluster version from which the containers of every new Swarm cluster have a network of their own.
+pub const CONTAINER_NETWORKS: u32 = 21;
+
+/// The cluster version from which pods have sessions.
+pub const POD_SESSIONS: u32 = 21;
 
 /// The cluster version from which containers are updated and healed.
 pub const ROLLOUTS: u32 = 20;
@@ -89,6 +95,14 @@ pub enum Gate {
     Bundles,
     /// New idempotency keys are listed in their project's queue instead of two indexes.
     KeyQueues,
+    /// A paused container can be updated.
+    PausedUpdates,
+    /// A container keeps its former host ports until its update has succeeded.
+    HeldPorts,
+    /// The event of an observation has a container's reason, or names the node that is not ready.
+    ObservedReasons,
+    /// An open execute does not count as a pending change of its container.
+    ConcurrentExecutes,
 }
 
 impl Gate {
@@ -110,6 +124,7 @@ impl Gate {
             Self::ContainerDetails | Self::RefusedWorkloadsAreDeleted => SERVING,
             Self::TimeoutsKeepTheirCause | Self::TenantIsolation => 16,
             Self::Bundles | Self::KeyQueues => crate::bundle::SINCE,
+            Self::PausedUpdates | Self::HeldPorts | Self::ObservedReasons | Self::ConcurrentExecutes => 21,
         };
         cluster_version >= since
     }
@@ -163,6 +178,7 @@ pub fn needed(command: &Command) -> u32 {
         Command::WorkloadCreate(command) if command.spec.envelope.is_some() => SERVING,
         Command::WorkloadUpdate(command) if command.spec.envelope.is_some() => SERVING,
         Command::SpecEncrypt(_) | Command::ContainerSession(_) => SERVING,
+        Command::WorkloadSession(_) => POD_SESSIONS,
         Command::ClusterResync(_) => 16,
         _ => FIRST,
     }

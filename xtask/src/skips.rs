@@ -6,6 +6,7 @@ use crate::files;
 
 /// Parts of reasons. The last two depend on the host.
 const EVERYWHERE: &[&str] = &[
+    "`make kubelet` runs it",
     "`make measure` runs it",
     "`make openstack` has",
     "JEROBOAM_TEST_NODES is not set",

@@ -55,6 +55,8 @@ pub(super) const LINES: &[Line] = &[
     plain("DELETE /v1/pods/{pod}", "Deletes a pod."),
     plain("GET /v1/pods/{pod}/logs", "Returns a pod's logs; container selects one of its containers."),
     plain("PUT /v1/pods/{pod}/execute", "Runs a command in a pod, at most once; container selects one of its containers."),
+    fields("POST /v1/pods/{pod}/sessions", session::declare_pod_open, "Starts an interactive command in a pod, and streams its output."),
+    fields("POST /v1/pods/{pod}/sessions/{session}", session::declare_input, "Sends input to an interactive command in a pod."),
     plain("GET /v1/pods/{pod}/{bay}", "Shows a pod of this bay."),
     patch("PATCH /v1/pods/{pod}/{bay}", "Replaces the manifest of a pod of this bay."),
     plain("DELETE /v1/pods/{pod}/{bay}", "Deletes a pod of this bay."),

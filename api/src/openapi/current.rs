@@ -29,7 +29,7 @@ pub(super) const LINES: &[Line] = &[
     plain("GET /v1/clustertemplates/{template}", "Shows a template, by id or name."),
     patch("PATCH /v1/clustertemplates/{template}", "Updates a template that no cluster uses."),
     plain("DELETE /v1/clustertemplates/{template}", "Deletes a template that no cluster uses."),
-    plain("GET /v1/clusters", "Lists clusters, optionally by name (ci-*) and status (*_FAILED)."),
+    plain("GET /v1/clusters", "Lists clusters, optionally by name (ci-*), status (*_FAILED) and problem (true)."),
     fields("POST /v1/clusters", cluster::declare_fields, "Creates a cluster."),
     plain(
         "DELETE /v1/clusters",
@@ -63,6 +63,8 @@ pub(super) const LINES: &[Line] = &[
     plain("POST /v1/clusters/{cluster}/snapshots", "Takes a snapshot of a cluster's etcd."),
     plain("GET /v1/clusters/{cluster}/snapshots/{snapshot}", "Shows a snapshot."),
     plain("DELETE /v1/clusters/{cluster}/snapshots/{snapshot}", "Deletes a snapshot."),
+    plain("GET /v1/caller", "Shows the user and the project of the token."),
+    fields("POST /v1/dry-runs", crate::rest::sequence::declare_fields, "Checks a sequence of requests without changing anything."),
     plain("GET /v1/catalog", "Lists the states and successors of templates."),
     fields("PUT /v1/jeroboam/catalog/{template}", catalog::declare_fields, "Sets the state and the successor of a template."),
     plain("GET /v1/jeroboam/catalog/{template}/upgrade", "Shows the fleet upgrade of a template."),

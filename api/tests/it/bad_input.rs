@@ -330,6 +330,10 @@ async fn every_route_needs_a_token_and_a_sufficient_role() {
         let answer = send(&what, server.ask(method, &path).anonymous()).await;
         harmless(&what, &answer);
         assert_eq!(answer.status, 401, "{what}");
+        // The first tells only about the token, and each request in the second is under its own rule.
+        if ["/v1/caller", "/v1/dry-runs"].contains(&pattern) {
+            continue;
+        }
         let body = match method {
             "PATCH" => "[]",
             "POST" if pattern.ends_with("templates") || pattern.ends_with("baymodels") => r#"{"coe":"swarm","image_id":"i"}"#,

@@ -207,3 +207,21 @@ async fn pod_serves_logs_and_runs_commands_once() {
     server.post("/v1/services", &with_manifest("bay", service)).send().await.is(201);
     server.get("/v1/services/web/logs").send().await.is(404);
 }
+
+#[tokio::test]
+async fn a_session_in_a_pod_runs_once_and_is_audited() {
+    let server = with_bays(&["bay"]).await;
+    let created = server.post("/v1/pods", &with_manifest("bay", POD)).send().await.is(201).json();
+    let path = format!("/v1/pods/{}/sessions", created["uuid"].as_str().unwrap());
+    let open = || server.post(&path, r#"{"command":"sh -c secret","container":"web"}"#).header("idempotency-key", "once");
+    let events = open().send().await.is(200).text;
+    assert!(events.ends_with("event: end\ndata: {\"exit_code\":3}\n\n"), "{events}");
+    let input = format!("{path}/{}?bay_ident=bay", events.split('"').nth(3).unwrap());
+    for (token, again, sent) in [("member", 409, 204), ("other", 404, 404), ("reader", 403, 403)] {
+        open().as_(token).send().await.is(again);
+        server.post(&input, r#"{"data":"aGk=","offset":0}"#).as_(token).send().await.is(sent);
+    }
+    server.post(&path, r#"{"command":"sh","replica":2}"#).send().await.is(400);
+    let logged = server.get("/v1/clusters/bay/events?type=pod.session").send().await.is(200);
+    assert!(logged.json()["events"].as_array().unwrap().len() == 1 && !logged.text.contains("secret"), "{}", logged.text);
+}

@@ -1,4 +1,6 @@
-//! `jeroboam container exec`, as a session that streams exact bytes.
+//! `jeroboam container exec` and `jeroboam pod exec`, as a session that streams exact bytes.
+//!
+//! The action `execute` collects the output as text, so it serves only for `--json`, and where the member offers no session.
 
 use std::io::{ErrorKind, IsTerminal as _, Read as _, Write as _, stderr, stdin, stdout};
 
@@ -32,6 +34,12 @@ pub(crate) struct Interaction {
     /// Give the command a terminal. With --interactive, it gets every key, also Ctrl-C
     #[arg(long, short)]
     tty: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct InContainer {
+    #[command(flatten)]
+    interaction: Interaction,
     /// The number of the replica [default: 1]
     #[arg(long, value_name = "NUMBER")]
     replica: Option<u32>,
@@ -82,14 +90,15 @@ fn read_input() -> mpsc::Receiver<std::io::Result<Vec<u8>>> {
 /// The address of an open session.
 struct Session<'a> {
     api: &'a Api,
-    container: &'a str,
+    collection: &'a str,
+    uuid: &'a str,
     id: String,
 }
 
 impl Session<'_> {
     /// Repeats the request for as long as the session lasts, because a command may read its input late.
     async fn send(&self, body: Value) -> Result<(), Error> {
-        let request = Request::new(Method::POST, &["containers", self.container, "sessions", &self.id])?.json(body);
+        let request = Request::new(Method::POST, &[self.collection, self.uuid, "sessions", &self.id])?.json(body);
         loop {
             match self.api.send_async(&request).await {
                 Err(Error::Unreachable(_)) => {}
@@ -147,28 +156,64 @@ async fn print_output(mut events: Events) -> Result<u8, Error> {
     }
 }
 
+/// Sends the action `execute`, prints its output, and returns the command's exit status.
+fn collect(client: &Client, action: Request) -> Result<u8, Error> {
+    let result = client.api.send(&action.waits_for_engine())?.body;
+    client.output.print(&result, result["output"].as_str().ok_or_else(|| invalid_response("output is missing"))?)?;
+    for (field, damage) in
+        [("truncated", "the output is incomplete"), ("bytes_replaced", "bytes of the output that are not text were replaced")]
+    {
+        if result[field] == true {
+            // Only JSON has the field by which a script can tell.
+            if !client.output.json {
+                return Err(Error::Refused(format!("the command has run, with exit status {}, but {damage}", result["exit_code"])));
+            }
+            eprintln!("jeroboam: warning: {damage}; omit --json for the exact bytes");
+        }
+    }
+    super::exit_status(&result)
+}
+
+impl InContainer {
+    /// Returns the command's exit status.
+    pub(super) fn run(&self, client: &Client, uuid: &str, command: Option<String>) -> Result<u8, Error> {
+        let mut terminal = size();
+        terminal["type"] = std::env::var("TERM").ok().filter(|name| !name.is_empty()).into();
+        let body = json!({"command": command, "replica": self.replica, "terminal": self.interaction.tty.then_some(terminal)});
+        let action = Request::new(Method::PUT, &["containers", uuid, "execute"])?.json(json!({"command": command}));
+        self.interaction.run(client, ["containers", uuid], body, self.replica.is_none().then_some(action))
+    }
+}
+
 impl Interaction {
-    pub(super) fn is_requested(&self) -> bool {
-        self.interactive || self.tty || self.replica.is_some()
+    /// Returns the command's exit status.
+    pub(super) fn in_pod(&self, client: &Client, uuid: &str, container: Option<&str>, command: Option<String>) -> Result<u8, Error> {
+        let body = json!({"command": command, "container": container, "input": self.interactive, "terminal": self.tty.then(size)});
+        let action = Request::new(Method::PUT, &["pods", uuid, "execute"])?.query("container", container).query("command", command);
+        self.run(client, ["pods", uuid], body, Some(action))
     }
 
-    /// Returns the command's exit status.
-    pub(super) fn run(&self, client: &Client, container: &str, command: Option<String>) -> Result<u8, Error> {
-        let is_raw = self.interactive && self.tty;
+    /// `action` runs the same command without a session.
+    fn run(&self, client: &Client, [collection, uuid]: [&str; 2], body: Value, action: Option<Request>) -> Result<u8, Error> {
+        let (is_raw, action) = (self.interactive && self.tty, action.filter(|_| !self.interactive && !self.tty));
         if client.output.json {
-            return Err(Error::Usage("--json cannot be combined with --interactive, --tty or --replica".to_owned()));
+            let conflict = || Error::Usage("--json cannot be combined with --interactive, --tty or --replica".to_owned());
+            return collect(client, action.ok_or_else(conflict)?);
         }
         if is_raw && !stdin().is_terminal() {
             return Err(Error::Usage("standard input is not a terminal; omit --tty".to_owned()));
         }
-        let mut terminal = size();
-        terminal["type"] = std::env::var("TERM").ok().filter(|name| !name.is_empty()).into();
-        let body = json!({"command": command, "replica": self.replica, "terminal": self.tty.then_some(terminal)});
-        let request = Request::new(Method::POST, &["containers", container, "sessions"])?.json(body).waits_for_engine();
+        let request = Request::new(Method::POST, &[collection, uuid, "sessions"])?.json(body).waits_for_engine();
+        let mut events = match (client.api.block_on(client.api.try_open(&request, action.is_some()))?, action) {
+            (Err(reason), Some(action)) => {
+                eprintln!("jeroboam: warning: {reason}, so the output is text of at most 1 MiB, with standard error mixed in");
+                return collect(client, action.instead_of(&request));
+            }
+            (stream, _) => Events::new(stream.map_err(Error::Refused)?),
+        };
         client.api.block_on(async {
-            let mut events = Events::new(client.api.open(&request).await?);
-            let session =
-                Session { api: &client.api, container, id: inline(&events.next().await.ok_or_else(interrupted)?.data["session"]) };
+            let id = inline(&events.next().await.ok_or_else(interrupted)?.data["session"]);
+            let session = Session { api: &client.api, collection, uuid, id };
             let mut terminated = signal(SignalKind::terminate()).map_err(Error::system("signals"))?;
             let _raw = is_raw.then(RawMode::enter).transpose().map_err(Error::system("the terminal"))?;
             tokio::select! {

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::json;
 
-use super::{Client, fields};
+use super::{Client, fields, session::Interaction};
 use crate::{Error, api::Request};
 
 #[derive(Debug)]
@@ -62,6 +62,8 @@ pub(crate) enum Pod {
     Exec {
         #[command(flatten)]
         pod: InPod,
+        #[command(flatten)]
+        interaction: Interaction,
         /// The command and its arguments
         #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
         words: Vec<String>,
@@ -135,9 +137,8 @@ impl Workload {
 }
 
 impl InPod {
-    fn at(&self, client: &Client, method: Method, action: &str) -> Result<Request, Error> {
-        let pod = client.resolve(&self.target.request(&PODS)?)?;
-        Ok(Request::new(method, &[PODS.path, &pod.uuid, action])?.query("container", self.pod_container.as_ref()).waits_for_engine())
+    fn uuid(&self, client: &Client) -> Result<String, Error> {
+        Ok(client.resolve(&self.target.request(&PODS)?)?.uuid)
     }
 }
 
@@ -146,9 +147,12 @@ impl Pod {
     pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
         match self {
             Self::Workload(workload) => workload.run(client, &PODS).map(|()| 0),
-            Self::Logs(pod) => client.print_field(&pod.at(client, Method::GET, "logs")?, "output").map(|()| 0),
-            Self::Exec { pod, words } => {
-                client.execute(&pod.at(client, Method::PUT, "execute")?.query("command", fields::command_line(words)?))
+            Self::Logs(pod) => {
+                let request = Request::get(&[PODS.path, &pod.uuid(client)?, "logs"])?.query("container", pod.pod_container.as_ref());
+                client.print_field(&request.waits_for_engine(), "output").map(|()| 0)
+            }
+            Self::Exec { pod, interaction, words } => {
+                interaction.in_pod(client, &pod.uuid(client)?, pod.pod_container.as_deref(), fields::command_line(words)?)
             }
         }
     }

@@ -103,13 +103,15 @@ impl ClusterView {
     }
 
     /// Returns how long earlier owners' calls on the subject of `operation` stay in doubt. `age` is the worker's age, `now_ms` log time.
-    pub(crate) fn in_doubt(&self, operation: &Operation, tail: Duration, age: Duration, now_ms: u64) -> Duration {
+    pub(crate) fn in_doubt(&self, operation: &Operation, epoch: u64, tail: Duration, age: Duration, now_ms: u64) -> Duration {
         // A retry has the same effect as the earlier call, whichever lands last, so it need not wait. Later operations do.
         let whole = operation.subject() == Subject::Cluster;
         let repeated = |other: &Operation| other.id == operation.id && !whole && !operation.kind().at_most_once();
         // Deleting a cluster deletes everything in it, so every call is relevant.
         let same = self.history.iter().filter(|other| whole || other.subject() == operation.subject());
-        in_doubt::of_steps(same.filter(|other| !repeated(other)), tail, age, now_ms)
+        // The log does not tell a running command from an unanswered call, but the worker that has made the call knows.
+        let is_own_command = |other: &Operation| other.kind().executes() && other.steps.iter().all(|step| step.epoch == epoch);
+        in_doubt::of_steps(same.filter(|other| !repeated(other) && !is_own_command(other)), tail, age, now_ms)
     }
 
     /// Returns the recorded provisioning result; `None` until the endpoint has been observed.

@@ -4,7 +4,8 @@
 //! [`crate::workload::container`]) choose the next action. Periodic polls and resyncs cover lost wake-ups.
 //!
 //! *One worker per cluster* and epoch (`worker`). The `supervisor` starts it on assignment, and stops and awaits it when the assignment
-//! ends. Operations on different containers run concurrently, those on one container in order.
+//! ends. Operations on different containers run concurrently, those on one container in order. An execute leaves that order once its
+//! command has started.
 //!
 //! *The owner polls* a cluster (`poller`), at an adaptive interval (`poll_schedule`). Engine events (`watches`) bring a poll forward
 //! but never replace one.

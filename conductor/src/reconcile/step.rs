@@ -38,7 +38,7 @@ use crate::{
         retry::{self, Verdict},
     },
     shared::Shared,
-    workload::{self, volumes::ContainerHost},
+    workload::{self, execute::Execute, volumes::ContainerHost},
 };
 
 /// One attempt at one step.
@@ -58,16 +58,17 @@ pub(crate) struct Step {
 /// The subject of a step's call.
 pub(crate) enum Act {
     Cluster(Box<DesiredCluster>),
-    Container { engine: Arc<dyn Engine>, desired: Box<DesiredCluster>, container: Box<Container>, caller: Option<mpsc::Sender<Output>> },
-    Workload { engine: Arc<dyn Engine>, workload: Box<Workload>, caller: Option<mpsc::Sender<Output>> },
+    Container { engine: Arc<dyn Engine>, desired: Box<DesiredCluster>, container: Box<Container> },
+    Workload { engine: Arc<dyn Engine>, workload: Box<Workload> },
+    Execute(Execute),
 }
 
 impl Act {
     /// Returns the channel to the caller that awaits the output.
     fn caller(&self) -> Option<&mpsc::Sender<Output>> {
         match self {
-            Self::Cluster(_) => None,
-            Self::Container { caller, .. } | Self::Workload { caller, .. } => caller.as_ref(),
+            Self::Execute(execute) => execute.caller.as_ref(),
+            _ => None,
         }
     }
 }
@@ -205,12 +206,13 @@ impl Step {
         loop {
             let effect = match &self.act {
                 Act::Cluster(desired) => cluster::act::call(&self.shared, (step, self.operation.kind(), job), &mark, desired).await?,
-                Act::Container { engine, desired, container, caller } => {
+                Act::Container { engine, desired, container } => {
                     let home = ContainerHost { shared: &self.shared, cluster: desired, engine };
-                    workload::act::call_container(&home, &mark, (step, &self.operation), container, caller.clone(), &mut pacer).await?
+                    workload::act::call_container(&home, &mark, (step, &self.operation), container, &mut pacer).await?
                 }
-                Act::Workload { engine, workload, caller } => {
-                    workload::act::call_workload((&self.shared, engine), &mark, &self.operation, workload, caller.clone()).await?
+                Act::Execute(execute) => execute.call(&mark, &self.operation).await?,
+                Act::Workload { engine, workload } => {
+                    workload::act::call_workload((&self.shared, engine), &mark, &self.operation, workload).await?
                 }
             };
             pacer.called(effect.again).await?;

@@ -46,8 +46,14 @@ use crate::{
         worker_handle::WorkerHandle,
     },
     shared::Shared,
-    workload,
+    workload::{
+        self,
+        execute::{Execute, Place},
+    },
 };
+
+/// With this many commands running in a cluster, further executes wait, and other operations pass them.
+const MAX_COMMANDS: usize = 32;
 
 /// Converts a step's subject to the form in which engine events name it.
 fn about(subject: Subject) -> Option<About> {
@@ -92,6 +98,8 @@ pub(crate) struct Worker {
     began: Instant,
     jobs: JoinSet<(Subject, OperationId, AttemptResult)>,
     running: BTreeMap<Subject, Running>,
+    /// The steps of executes whose commands have started. They hold up nothing.
+    commands: BTreeMap<OperationId, Running>,
     pauses: BTreeMap<OperationId, (Instant, u32)>,
     in_doubt_calls: Vec<InDoubtCall>,
     /// The last iteration did nothing for lack of a lease.
@@ -118,6 +126,7 @@ impl Worker {
             began: Instant::now(),
             jobs: JoinSet::new(),
             running: BTreeMap::new(),
+            commands: BTreeMap::new(),
             pauses: BTreeMap::new(),
             in_doubt_calls: Vec::new(),
             awaits_lease: false,
@@ -211,8 +220,28 @@ impl Worker {
         Ok(operation::query::open_count(&*view, self.cluster, 1)? == 0)
     }
 
+    /// Frees the subjects of the executes that have started.
+    fn detach_commands(&mut self) {
+        let started = self.handle.take_started();
+        for (subject, running) in self.running.extract_if(.., |_, running| started.contains(&running.operation)) {
+            if let Some(about) = about(subject) {
+                self.handle.set_acting(about, false);
+            }
+            self.commands.insert(running.operation, running);
+        }
+    }
+
     /// Handles the end of a step. Returns false if the epoch is over.
     fn on_step_end(&mut self, ended: Result<(Subject, OperationId, AttemptResult), tokio::task::JoinError>) -> bool {
+        self.detach_commands();
+        let command = match &ended {
+            Ok((_, operation, _)) => Some(*operation),
+            Err(error) => self.commands.values().find(|running| running.task == error.id()).map(|running| running.operation),
+        };
+        // The engine has answered the call that started a command, so nothing is in doubt, however it has ended.
+        if command.is_some_and(|operation| self.commands.remove(&operation).is_some()) {
+            return !ended.is_ok_and(|(_, _, attempt_result)| attempt_result.stale);
+        }
         let (target, operation, attempt_result) = match ended {
             Ok(ended) => ended,
             Err(error) => match self.on_step_panic(&error) {
@@ -254,6 +283,7 @@ impl Worker {
         if self.shared.epoch_in(&view, self.cluster)? != Some(self.handle.epoch) {
             return Err(TaskError::Stale);
         }
+        self.detach_commands();
         if self.occupied(&view)? {
             return Ok(Some(self.poller.due()));
         }
@@ -316,7 +346,7 @@ impl Worker {
     /// Whether the iteration can be skipped: a step of an open operation on the cluster itself is running, and no poll or output is wanted.
     fn occupied(&self, view: &SharedView) -> Result<bool, TaskError> {
         let Some(own) = self.running.get(&Subject::Cluster) else { return Ok(false) };
-        if self.poller.due() <= Instant::now() || self.handle.has_requests() {
+        if self.poller.due() <= Instant::now() || self.handle.has_requests() || !self.commands.is_empty() {
             return Ok(false);
         }
         Ok(operation::query::by_id(&**view, own.operation)?.is_some_and(|operation| operation.open()))
@@ -359,7 +389,7 @@ impl Worker {
 
     /// Drops the calls of operations that were superseded, cancelled or expired.
     fn drop_overtaken(&self, cluster_view: &ClusterView) {
-        for running in self.running.values() {
+        for running in self.running.values().chain(self.commands.values()) {
             if !cluster_view.open.iter().any(|operation| operation.id == running.operation) {
                 running.overtaken.cancel();
             }
@@ -398,7 +428,9 @@ impl Worker {
             return if self.running.is_empty() { vec![own] } else { Vec::new() };
         }
         let mut seen = BTreeSet::new();
-        let first = cluster_view.open.iter().filter(|operation| seen.insert(operation.subject()));
+        let is_full = self.commands.len() >= MAX_COMMANDS;
+        let is_aside = |operation: &Operation| operation.kind().executes() && (is_full || self.commands.contains_key(&operation.id));
+        let first = cluster_view.open.iter().filter(|operation| !is_aside(operation)).filter(|operation| seen.insert(operation.subject()));
         first.filter(|operation| !self.running.contains_key(&operation.subject())).collect()
     }
 
@@ -459,7 +491,7 @@ impl Worker {
         let now_ms = self.shared.handle.now_ms();
         Facts {
             now_ms,
-            in_doubt: cluster_view.in_doubt(operation, settings.tail, self.began.elapsed(), now_ms),
+            in_doubt: cluster_view.in_doubt(operation, self.handle.epoch, settings.tail, self.began.elapsed(), now_ms),
             own: own.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now())),
             caller: self.handle.has_caller(operation.id),
             collect: settings.collect,
@@ -501,18 +533,21 @@ impl Worker {
     async fn act(&self, cluster_view: &ClusterView, operation: &Operation) -> Result<Act, drivers_core::Error> {
         let container = operation.container.and_then(|container| cluster_view.containers.get(&container));
         let workload = operation.workload.and_then(|workload| cluster_view.workloads.get(&workload));
+        if operation.kind().executes()
+            && let Some(place) = operation.container.map(Place::Container).or_else(|| Some(Place::Pod((&workload?.spec).into())))
+        {
+            let (engine, worker) = (poll::engine(&self.shared, cluster_view).await?, Arc::clone(&self.handle));
+            return Ok(Act::Execute(Execute { engine, place, caller: self.handle.take_caller(operation.id), worker }));
+        }
         Ok(match (container, workload) {
             (Some(container), _) => Act::Container {
                 engine: poll::engine(&self.shared, cluster_view).await?,
                 desired: Box::new(cluster_view.desired.clone()),
                 container: Box::new(container.clone()),
-                caller: self.handle.take_caller(operation.id),
             },
-            (None, Some(workload)) => Act::Workload {
-                engine: poll::engine(&self.shared, cluster_view).await?,
-                workload: Box::new(workload.clone()),
-                caller: self.handle.take_caller(operation.id),
-            },
+            (None, Some(workload)) => {
+                Act::Workload { engine: poll::engine(&self.shared, cluster_view).await?, workload: Box::new(workload.clone()) }
+            }
             (None, None) => Act::Cluster(Box::new(cluster_view.desired.clone())),
         })
     }

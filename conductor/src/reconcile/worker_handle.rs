@@ -61,6 +61,8 @@ pub(crate) struct WorkerHandle {
     acting: Mutex<BTreeSet<About>>,
     handover: Mutex<Option<HandoverRequest>>,
     callers: Mutex<BTreeMap<OperationId, mpsc::Sender<Output>>>,
+    /// The executes whose commands have started since the worker last asked.
+    started: Mutex<Vec<OperationId>>,
 }
 
 impl WorkerHandle {
@@ -75,6 +77,7 @@ impl WorkerHandle {
             acting: Mutex::default(),
             handover: Mutex::new(None),
             callers: Mutex::new(BTreeMap::new()),
+            started: Mutex::default(),
         }
     }
 
@@ -190,6 +193,17 @@ impl WorkerHandle {
     /// Removes and returns the sender of an execute's output.
     pub(crate) fn take_caller(&self, operation: OperationId) -> Option<mpsc::Sender<Output>> {
         self.callers(|callers| callers.remove(&operation))
+    }
+
+    /// Tells the worker that the engine has started an execute's command.
+    pub(crate) fn note_started(&self, operation: OperationId) {
+        self.started.lock().unwrap_or_else(PoisonError::into_inner).push(operation);
+        self.wake.notify_one();
+    }
+
+    /// Returns the executes that have started since the last call.
+    pub(crate) fn take_started(&self) -> Vec<OperationId> {
+        std::mem::take(&mut self.started.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Returns the operations with a waiting caller.

@@ -8,4 +8,5 @@ pub mod volumes;
 
 pub(crate) mod act;
 pub(crate) mod encryption;
+pub(crate) mod execute;
 pub(crate) mod sessions;

@@ -5,6 +5,7 @@
 mod deadlines;
 mod delayed_leases;
 mod draining;
+mod executes;
 mod fencing;
 mod fixture;
 mod fleet;

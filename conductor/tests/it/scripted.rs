@@ -64,6 +64,8 @@ pub(crate) struct RecordedCall {
 
 #[derive(Default)]
 pub(crate) struct World {
+    /// Whether commands run forever.
+    pub(crate) endless_commands: bool,
     /// The snapshots that have objects in the store.
     pub(crate) snapshots: Vec<model::id::SnapshotId>,
     /// The clusters whose etcd never sends its snapshot.
@@ -582,6 +584,7 @@ impl Engine for ScriptedBackend {
     async fn execute(&self, mark: &Mark, _id: ContainerId, command: &str) -> Result<Execution, Error> {
         let output = Bytes::from(format!("ran {command}\n"));
         self.call("execute", mark.epoch, move |_| Ok(())).await?;
-        Ok(Execution { output: stream::iter([Ok(output)]).boxed(), exit: async { Ok(Some(3)) }.boxed() })
+        let rest = stream::pending().take(self.world(|world| world.endless_commands).into());
+        Ok(Execution { output: stream::iter([Ok(output)]).chain(rest).boxed(), exit: async { Ok(Some(3)) }.boxed() })
     }
 }

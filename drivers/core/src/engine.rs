@@ -273,6 +273,11 @@ pub trait Engine: Send + Sync {
     async fn pod_execute(&self, _mark: &Mark, _name: &WorkloadName, _container: Option<&str>, _command: &str) -> Result<Execution, Error> {
         unsupported("execute in pods")
     }
+
+    /// As [`session`](Self::session), for a container of a pod.
+    async fn pod_session(&self, _name: &WorkloadName, _request: &SessionOpen) -> Result<Session, Error> {
+        unsupported("execute in pods")
+    }
 }
 
 /// Creates the [`Engine`]s of one COE.

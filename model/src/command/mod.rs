@@ -50,7 +50,7 @@ pub use sink::{SinkAdvance, SinkClose, SinkOpen};
 pub use snapshot::{SnapshotCreate, SnapshotDelete, SnapshotProgress, SnapshotReport};
 pub use step::{DelegatedTrust, StepBegin, StepEnd};
 pub use template::{TemplateCreate, TemplateDelete, TemplateImport, TemplateUpdate};
-pub use workload::{WorkloadCreate, WorkloadDelete, WorkloadExecute, WorkloadUpdate};
+pub use workload::{WorkloadCreate, WorkloadDelete, WorkloadExecute, WorkloadSession, WorkloadUpdate};
 
 /// The payload of a log entry, or one part of a [`crate::bundle`], to which tag 6 belongs.
 #[derive(Clone, PartialEq, Message)]
@@ -73,7 +73,7 @@ pub struct Proposal {
     /// The command.
     #[prost(
         oneof = "Command",
-        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238, 240, 241, 250, 260, 261"
+        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238, 240, 241, 250, 260, 261, 262"
     )]
     pub command: Option<Command>,
 }
@@ -349,4 +349,7 @@ pub enum Command {
     /// Create a container's lost replicas again.
     #[prost(message, tag = "261")]
     ContainerHeal(ContainerHeal),
+    /// Record an interactive command in a pod.
+    #[prost(message, tag = "262")]
+    WorkloadSession(WorkloadSession),
 }

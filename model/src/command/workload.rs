@@ -90,3 +90,11 @@ pub struct WorkloadExecute {
     #[prost(uint64, tag = "5")]
     pub timeout_ms: u64,
 }
+
+/// Record that a user starts an interactive command in a pod.
+#[derive(Clone, PartialEq, Message)]
+pub struct WorkloadSession {
+    /// The pod.
+    #[prost(message, required, tag = "1")]
+    pub id: WorkloadId,
+}

@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    container,
-    id::{ClusterId, ContainerId, OperationId},
+    container::{self, Container},
+    context::Context,
+    id::{ClusterId, OperationId},
     idempotency::key,
     meta::Meta,
     operation::{Kind, Operation, Subject, history::each_by_time},
     record::{self, Index, index_prefix},
     scope::Scope,
     tables::{Fault, KeyRange, View, Visit},
+    version::Gate,
     workload,
 };
 
@@ -47,11 +49,10 @@ pub fn open_counts(view: &(impl View + ?Sized)) -> Result<BTreeMap<ClusterId, u3
     Ok(counts)
 }
 
-/// Returns the open operations of one container in order of acceptance.
-pub fn open_of_container(view: &(impl View + ?Sized), cluster: ClusterId, container: ContainerId) -> Result<Vec<Operation>, Fault> {
-    let mut operations = open(view, cluster)?;
-    operations.retain(|operation| operation.container == Some(container));
-    Ok(operations)
+/// Returns whether an open operation will change the container.
+pub(crate) fn is_changing(context: &Context<'_>, container: &Container) -> Result<bool, Fault> {
+    let changes = |operation: &Operation| !(operation.kind().executes() && context.is_open(Gate::ConcurrentExecutes));
+    Ok(open(context.tables, container.cluster)?.iter().any(|operation| operation.container == Some(container.id) && changes(operation)))
 }
 
 /// Returns whether an operation is in a scope: that of its cluster's project, or of its container's or workload's.

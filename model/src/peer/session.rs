@@ -1,21 +1,24 @@
-//! The messages of interactive commands in containers.
+//! The messages of interactive commands in containers and pods.
 
 use prost::Message;
 
-use crate::id::ContainerId;
+use crate::id::{ContainerId, WorkloadId};
 
-/// Names a session. Only requests with all three values reach it.
+/// Names a session. Only requests with all its values reach it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub struct SessionKey {
     /// A random UUID.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// The container.
+    /// The container; nil in a pod.
     #[prost(message, required, tag = "2")]
     pub container: ContainerId,
     /// The user who has opened it.
     #[prost(string, tag = "3")]
     pub user_id: String,
+    /// The pod.
+    #[prost(message, optional, tag = "4")]
+    pub pod: Option<WorkloadId>,
 }
 
 /// The size of a terminal, in characters.
@@ -47,6 +50,12 @@ pub struct SessionOpen {
     /// The value of `TERM`, with a terminal.
     #[prost(string, tag = "5")]
     pub term: String,
+    /// The container of a pod; the first by default.
+    #[prost(string, optional, tag = "6")]
+    pub pod_container: Option<String>,
+    /// Whether a pod's command gets no standard input. Kubernetes before 1.30 cannot close one.
+    #[prost(bool, tag = "7")]
+    pub no_input: bool,
 }
 
 /// Input for a session. Repeating it has no further effect.

@@ -1,4 +1,4 @@
-//! Workload commands. Each is an operation in the cluster's queue.
+//! Workload commands. Each but a session is an operation in the cluster's queue.
 //!
 //! A name stays reserved while its record exists, so two workloads with the same name never both reach the engine.
 
@@ -6,8 +6,8 @@ use crate::{
     Change,
     cluster::{self, Cluster, Status},
     cluster_secrets::envelope,
-    command::{WorkloadCreate, WorkloadDelete, WorkloadExecute, WorkloadUpdate},
-    context::{Abort, CommandResult, Context, check_revision, refuse, require_revision},
+    command::{WorkloadCreate, WorkloadDelete, WorkloadExecute, WorkloadSession, WorkloadUpdate},
+    context::{Abort, CommandResult, Context, check_revision, done_to, refuse, require_revision},
     event::{EventDraft, Verdict},
     id::{OperationId, WorkloadId},
     message::Message,
@@ -149,13 +149,26 @@ pub(crate) fn update(context: &mut Context<'_>, command: &WorkloadUpdate) -> Com
     accept(context, &cluster, &workload, Kind::WorkloadUpdate, (command.operation, command.timeout_ms, None))
 }
 
-/// Accepts a command to run in a pod. The caller then fetches the output from the owner.
-pub(crate) fn execute(context: &mut Context<'_>, command: &WorkloadExecute) -> CommandResult {
-    let workload = visible(context, command.id)?;
+/// Returns the pod in which a command is to run.
+fn pod(context: &Context<'_>, id: WorkloadId) -> Result<Workload, Abort> {
+    let workload = visible(context, id)?;
     ensure_not_deleting(&workload)?;
     if workload.spec.kind() != WorkloadKind::Pod {
         return refuse(Class::Invalid, "kind-unfit", Message::NotAPod { noun: workload.spec.kind().noun() });
     }
+    Ok(workload)
+}
+
+/// Writes the event of an interactive command, as for a container.
+pub(crate) fn session(context: &mut Context<'_>, command: &WorkloadSession) -> CommandResult {
+    let workload = pod(context, command.id)?;
+    context.event(EventDraft::workload(&workload, "session").verdict(Verdict::Success));
+    done_to(workload.id.bytes(), workload.revision)
+}
+
+/// Accepts a command to run in a pod. The caller then fetches the output from the owner.
+pub(crate) fn execute(context: &mut Context<'_>, command: &WorkloadExecute) -> CommandResult {
+    let workload = pod(context, command.id)?;
     if command.command.is_empty() {
         return refuse(Class::Invalid, "command-missing", Message::CommandMissing);
     }

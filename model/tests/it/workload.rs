@@ -273,6 +273,9 @@ fn a_command_runs_in_a_pod_and_changes_no_record() {
     };
     assert_eq!(world.refused(Command::WorkloadExecute(execute(21, "ls"))).code, "kind-unfit");
     assert_eq!(world.refused(Command::WorkloadExecute(execute(20, ""))).code, "command-missing");
+    let session = |number| Command::WorkloadSession(WorkloadSession { id: id(number) });
+    assert_eq!(world.refused(session(21)).code, "kind-unfit");
+    world.done(session(20));
     world.done(Command::WorkloadExecute(execute(20, "ls")));
     let operation = operation::query::by_id(&world.tables, id(50)).unwrap().unwrap();
     assert_eq!((operation.command.as_deref(), operation.pod_container.as_deref()), (Some("ls"), Some("c")));

@@ -1,6 +1,6 @@
 //! The output of a container or a pod, collected within the limits of size and memory.
 
-use model::peer::Ended;
+use model::{defaults::EXECUTE_BYTES, peer::Ended};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -19,9 +19,15 @@ const SHORTENED: &str = "[earlier output was dropped because the member is short
 #[derive(Serialize, JsonSchema)]
 #[schemars(inline)]
 pub(crate) struct Executed {
-    pub(crate) output: String,
+    output: String,
     /// Null if the engine reports none.
-    pub(crate) exit_code: Option<i64>,
+    exit_code: Option<i64>,
+    /// Present if a part of the output is missing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    truncated: bool,
+    /// Present if NUL bytes or invalid UTF-8 were replaced by U+FFFD.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    bytes_replaced: bool,
 }
 
 /// The tail of a stream's output.
@@ -32,18 +38,20 @@ pub(crate) struct Collected {
     escaped: usize,
     /// The most bytes that are returned.
     max: usize,
+    received: usize,
     shortened: bool,
     pub(crate) ended: Option<Ended>,
 }
 
 impl Collected {
     pub(super) const fn new(max: usize) -> Self {
-        Self { bytes: Vec::new(), escaped: 0, max, shortened: false, ended: None }
+        Self { bytes: Vec::new(), escaped: 0, max, received: 0, shortened: false, ended: None }
     }
 
     /// Appends output, and charges `memory` for it. A command that has run cannot be refused, so without memory it keeps a shorter tail.
     pub(super) fn push(&mut self, data: &[u8], memory: &Charge) -> Result<(), Error> {
         self.bytes.extend_from_slice(data);
+        self.received += data.len();
         self.escaped += estimate::json_string(data);
         // Trimming moves the whole tail, so it is not done for every piece.
         if self.bytes.len() > self.max.saturating_add(self.max / 2) {
@@ -66,9 +74,19 @@ impl Collected {
 
     /// Returns the output as text, replacing invalid UTF-8.
     pub(crate) fn text(&self) -> String {
-        let tail = self.bytes.get(self.bytes.len().saturating_sub(self.max)..).unwrap_or_default();
-        let text = String::from_utf8_lossy(tail).replace('\0', "\u{fffd}");
+        let text = String::from_utf8_lossy(self.tail()).replace('\0', "\u{fffd}");
         if self.shortened { SHORTENED.to_owned() + &text } else { text }
+    }
+
+    /// Returns the result of a command, which says how the text differs from its output.
+    pub(super) fn executed(&self, exit_code: Option<i64>) -> Executed {
+        let tail = self.tail();
+        let truncated = tail.len() < self.received || self.received as u64 > EXECUTE_BYTES;
+        Executed { output: self.text(), exit_code, truncated, bytes_replaced: tail.contains(&0) || str::from_utf8(tail).is_err() }
+    }
+
+    fn tail(&self) -> &[u8] {
+        self.bytes.get(self.bytes.len().saturating_sub(self.max)..).unwrap_or_default()
     }
 
     /// The request holds first the buffer, and then the response.
@@ -99,6 +117,19 @@ mod tests {
         }
         (0..256).try_for_each(|_| collected.push(&[b'x'; 4096], &memory))?;
         collected.push(b"end", &memory).map(|()| collected.text())
+    }
+
+    #[test]
+    fn a_result_says_how_its_text_differs_from_the_output() {
+        let flags = |max, data: &[u8]| {
+            let mut collected = Collected::new(max);
+            collected.push(data, &Charge::new(&Arc::new(Budget::new(16 << 20)), Holder::Project(1))).unwrap();
+            let Executed { truncated, bytes_replaced, .. } = collected.executed(None);
+            (truncated, bytes_replaced)
+        };
+        assert_eq!([flags(3, "\u{fffd}".as_bytes()), flags(8 << 20, &vec![b'x'; 1 << 20])], [(false, false); 2]);
+        assert_eq!([flags(3, b"abcd"), flags(8 << 20, &vec![b'x'; (1 << 20) + 1])], [(true, false); 2]);
+        assert_eq!([flags(3, b"a\0"), flags(3, b"a\xff")], [(false, true); 2]);
     }
 
     #[test]

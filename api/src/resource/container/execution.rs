@@ -39,7 +39,7 @@ pub(crate) async fn collect(call: &Call<'_>, applied: &Applied) -> Result<Execut
     };
     match (ended.exit_code, &ended.reason) {
         (None, Some(_)) => Err(fault::of_stream(ended)),
-        (exit_code, _) => Ok(Executed { output: output.text(), exit_code }),
+        (exit_code, _) => Ok(output.executed(exit_code)),
     }
 }
 

@@ -7,7 +7,7 @@ use model::{
     container::{Container, ContainerStatus},
     id::ClusterId,
     ownership,
-    peer::{ObserveContainerRequest, ObserveContainerResponse, Output, method},
+    peer::{ObserveClusterRequest, ObserveContainerRequest, ObserveContainerResponse, Output, method},
 };
 use prost::Message;
 use raft::{ByteStream, Consistency};
@@ -60,18 +60,26 @@ async fn poll(call: &Call<'_>, container: &Container, limit: Instant) -> Result<
     }
 }
 
-/// Waits until the owner reaches the container's engine, so that a call that cannot be repeated is not sent to a dead member.
+/// Waits until the owner responds, so that a call that cannot be repeated is not sent to a dead member.
 ///
 /// # Errors
 /// 503.
-pub(super) async fn await_reachable(call: &Call<'_>, container: &Container) -> Result<(), Error> {
-    while poll(call, container, call.deadline).await.map_err(Error::busy)?.is_none() {
+pub(super) async fn await_reachable(call: &Call<'_>, cluster: ClusterId) -> Result<(), Error> {
+    let (body, mut last_error) = (Bytes::from(ObserveClusterRequest { cluster }.encode_to_vec()), None);
+    loop {
+        if let Some(owner) = owner(call, cluster).await? {
+            match call.app.handle.call(owner, method::OWNER_READY, body.clone(), call.deadline).await {
+                // An older member does not know the method. Any other final refusal will also be that of the next call.
+                Ok(_) | Err(raft::Error::Refused(_)) => return Ok(()),
+                Err(raft::Error::Timeout) => {}
+                Err(error) => last_error = Some(error),
+            }
+        }
         if Instant::now() + RETRY_DELAY >= call.deadline {
-            return Err(Error::busy("the cluster's owner or its engine does not respond; retry later"));
+            return Err(unavailable(last_error).tagged("owner-unavailable"));
         }
         sleep(RETRY_DELAY).await;
     }
-    Ok(())
 }
 
 /// Opens a stream from the owner, retrying while the cluster has none or is being reassigned.
@@ -111,13 +119,17 @@ pub(super) async fn open(
             }
         }
         if Instant::now() + RETRY_DELAY >= call.deadline {
-            return Err(Error::busy(match last_error {
-                Some(raft::Error::NotNow(reason)) => format!("{reason}; retry later"),
-                _ => "the member that owns the cluster cannot be reached; retry later".to_owned(),
-            }));
+            return Err(unavailable(last_error));
         }
         sleep(RETRY_DELAY).await;
     }
+}
+
+fn unavailable(last_error: Option<raft::Error>) -> Error {
+    Error::busy(match last_error {
+        Some(raft::Error::NotNow(reason)) => format!("{reason}; retry later"),
+        _ => "the member that owns the cluster cannot be reached; retry later".to_owned(),
+    })
 }
 
 fn unfinished() -> Error {

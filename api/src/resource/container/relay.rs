@@ -1,4 +1,4 @@
-//! Relays the output of a container from its cluster's owner to a client, as server-sent events.
+//! Relays the output of a container or a pod from its cluster's owner to a client, as server-sent events.
 //!
 //! The last event is `end` or `error`. A stream that ends without either was interrupted: the owner or this member has stopped, or the
 //! token is no longer accepted. Like a watch, it takes one of the member's permits, and sends comments to keep proxies from closing it.
@@ -13,6 +13,7 @@ use model::{
     container::Container,
     operation::Kind,
     peer::{Ended, Output},
+    workload::Workload,
 };
 use openstack_client::Secret;
 use prost::Message as _;
@@ -39,10 +40,31 @@ const BUFFER_BYTES: usize = 128 << 10;
 
 /// Fails with 409 while an older member, which would ignore a part of the request, may be the owner.
 pub(super) fn require_upgrade(view: &(impl View + ?Sized)) -> Result<(), Error> {
-    if model::meta::cluster_version(view)? >= model::version::SERVING {
+    require_version(view, model::version::SERVING)
+}
+
+/// Fails with 409 below this cluster version.
+pub(super) fn require_version(view: &(impl View + ?Sized), version: u32) -> Result<(), Error> {
+    if model::meta::cluster_version(view)? >= version {
         return Ok(());
     }
-    Err(Error::class(Class::Conflict, "this request needs an upgrade that has not been finalized; ask the operator"))
+    Err(Error::class(Class::Conflict, "this request needs an upgrade that has not been finalized; ask the operator")
+        .tagged("upgrade-not-finalized"))
+}
+
+/// The project, user, ID and name of the object whose output is relayed.
+pub(super) struct Source([String; 4]);
+
+impl From<&Container> for Source {
+    fn from(container: &Container) -> Self {
+        Self([container.project_id.clone(), container.user_id.clone(), container.id.to_string(), container.spec.name.clone()])
+    }
+}
+
+impl From<&Workload> for Source {
+    fn from(pod: &Workload) -> Self {
+        Self([pod.project_id.clone(), pod.user_id.clone(), pod.id.to_string(), pod.spec.name.clone()])
+    }
 }
 
 /// The right to relay one stream.
@@ -50,8 +72,7 @@ pub(super) struct Relay {
     app: Arc<Shared>,
     token: Secret,
     rule: &'static str,
-    /// The container's project, user, ID and name.
-    target: [String; 4],
+    source: Source,
     next_check: Instant,
     _memory: Arc<Charge>,
     _permit: Permit,
@@ -59,13 +80,13 @@ pub(super) struct Relay {
 
 impl Relay {
     /// Fails with 429 or 503 if the member has no room for it.
-    pub(super) fn reserve(call: &Call<'_>, rule: &'static str, container: &Container) -> Result<Self, Error> {
+    pub(super) fn reserve(call: &Call<'_>, rule: &'static str, source: impl Into<Source>) -> Result<Self, Error> {
         call.memory.grow_to(BUFFER_BYTES)?;
         Ok(Self {
             app: Arc::clone(&call.app),
             token: call.token.clone(),
             rule,
-            target: [container.project_id.clone(), container.user_id.clone(), container.id.to_string(), container.spec.name.clone()],
+            source: source.into(),
             next_check: Instant::now() + call.app.settings.keep_alive,
             _memory: Arc::clone(&call.memory),
             _permit: watch::permit(call)?,
@@ -115,7 +136,7 @@ impl Relay {
         self.app = self.app.reloaded().unwrap_or_else(|| Arc::clone(&self.app));
         self.next_check = Instant::now() + self.app.settings.keep_alive;
         let caller = self.app.identity.caller(self.token.expose()).await.ok()??;
-        let [project_id, user_id, id, name] = &self.target;
+        let [project_id, user_id, id, name] = &self.source.0;
         self.app.policy.allows(&caller, self.rule, &Target { project_id, user_id, id, name, ..Target::default() }).then_some(None)
     }
 }

@@ -1,13 +1,14 @@
-//! Interactive commands in containers.
+//! Interactive commands in containers and pods.
 //!
 //! The output is the response to the request that starts the command, and the input is sent in further requests, to any member. Unlike a
 //! WebSocket, that works through every proxy, and a browser can authenticate it with a header.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use model::{
-    Class, Command, MemberId,
-    command::ContainerSession,
-    container::{Container, serving::MAX_REPLICAS},
+    Class, Command, MemberId, View,
+    command::{ContainerSession, WorkloadSession},
+    container::serving::MAX_REPLICAS,
+    id::ClusterId,
     peer::{
         Output, method,
         session::{SessionInput, SessionKey, SessionOpen, TerminalSize},
@@ -18,11 +19,12 @@ use serde_json::json;
 
 use super::{
     execution, operations, owner,
-    relay::{self, Relay},
+    relay::{self, Relay, Source},
     spec::COMMAND_MAX,
 };
 use crate::{
     error::Error,
+    resource::workload,
     rest::{
         call::Call,
         decode::Fields,
@@ -31,24 +33,71 @@ use crate::{
     watch::{EventStream, sse_event},
 };
 
-const RULE: &str = "container:execute";
 /// The longest `data` of one request: 192 KiB in Base64.
 const DATA_MAX: usize = 256 << 10;
 const SIZE_MAX: u32 = 1000;
+
+/// The kind of object that a route names.
+#[derive(Clone, Copy)]
+enum Kind {
+    Container,
+    Pod,
+}
+
+/// The object in which a command runs.
+struct Place {
+    cluster: ClusterId,
+    key: SessionKey,
+    source: Source,
+    /// Writes the session's event.
+    audit: Command,
+}
+
+impl Kind {
+    const fn rule(self) -> &'static str {
+        match self {
+            Self::Container => "container:execute",
+            Self::Pod => "pod:execute",
+        }
+    }
+
+    /// Finds the object in the request's path, for the session with this ID.
+    fn find(self, call: &Call<'_>, view: &(impl View + ?Sized), id: String) -> Result<Place, Error> {
+        let key = SessionKey { id, user_id: call.caller.user_id.clone(), ..SessionKey::default() };
+        Ok(match self {
+            Self::Container => {
+                let found = operations::find(call, view, call.param(0), self.rule())?;
+                let audit = Command::ContainerSession(ContainerSession { id: found.id });
+                Place { cluster: found.cluster, key: SessionKey { container: found.id, ..key }, source: Source::from(&found), audit }
+            }
+            Self::Pod => {
+                let found = workload::classic::find_pod(call, view, self.rule())?;
+                let audit = Command::WorkloadSession(WorkloadSession { id: found.id });
+                Place { cluster: found.cluster, key: SessionKey { pod: Some(found.id), ..key }, source: Source::from(&found), audit }
+            }
+        })
+    }
+}
 
 fn read_size(fields: &mut Fields) -> TerminalSize {
     TerminalSize { rows: fields.exact_integer("rows", 1, SIZE_MAX).or(24), columns: fields.exact_integer("columns", 1, SIZE_MAX).or(80) }
 }
 
-fn read_open(fields: &mut Fields) -> SessionOpen {
-    let terminal = fields.object("terminal", |fields| (read_size(fields), fields.text("type").or("xterm".to_owned())));
-    SessionOpen {
-        key: SessionKey::default(),
-        command: fields.required_within("command", COMMAND_MAX),
-        replica: fields.exact_integer("replica", 1, MAX_REPLICAS).or(1) - 1,
-        terminal: terminal.as_ref().map(|(size, _)| *size),
-        term: terminal.map(|(_, term)| term).unwrap_or_default(),
+fn read_open(fields: &mut Fields, kind: Kind) -> SessionOpen {
+    let mut open = SessionOpen { command: fields.required_within("command", COMMAND_MAX), ..SessionOpen::default() };
+    match kind {
+        Kind::Container => {
+            let terminal = fields.object("terminal", |fields| (read_size(fields), fields.text("type").or("xterm".to_owned())));
+            (open.terminal, open.term) = terminal.map(|(size, term)| (Some(size), term)).unwrap_or_default();
+            open.replica = fields.exact_integer("replica", 1, MAX_REPLICAS).or(1) - 1;
+        }
+        // Kubernetes cannot set TERM.
+        Kind::Pod => {
+            open.terminal = fields.object("terminal", read_size);
+            (open.pod_container, open.no_input) = (fields.text("container").some(), !fields.boolean("input").or(true));
+        }
     }
+    open
 }
 
 fn read_input(fields: &mut Fields) -> SessionInput {
@@ -72,7 +121,12 @@ fn read_input(fields: &mut Fields) -> SessionInput {
 
 /// Declares the request body for the OpenAPI document.
 pub(crate) fn declare_open(fields: &mut Fields) {
-    read_open(fields);
+    read_open(fields, Kind::Container);
+}
+
+/// Declares the request body for the OpenAPI document.
+pub(crate) fn declare_pod_open(fields: &mut Fields) {
+    read_open(fields, Kind::Pod);
 }
 
 /// Declares the request body for the OpenAPI document.
@@ -80,28 +134,47 @@ pub(crate) fn declare_input(fields: &mut Fields) {
     read_input(fields);
 }
 
-fn key(call: &Call<'_>, container: &Container, id: String) -> SessionKey {
-    SessionKey { id, container: container.id, user_id: call.caller.user_id.clone() }
-}
-
 /// `POST /v1/containers/{container}/sessions`
 pub(crate) async fn open(call: &Call<'_>) -> Result<Reply<Raw<EventStream>>, Error> {
-    call.allow_any(RULE)?;
+    start(call, Kind::Container).await
+}
+
+/// `POST /v1/pods/{pod}/sessions`
+pub(crate) async fn pod_open(call: &Call<'_>) -> Result<Reply<Raw<EventStream>>, Error> {
+    start(call, Kind::Pod).await
+}
+
+/// `POST /v1/containers/{container}/sessions/{session}`
+pub(crate) async fn input(call: &Call<'_>) -> Result<NoContent, Error> {
+    forward(call, Kind::Container).await
+}
+
+/// `POST /v1/pods/{pod}/sessions/{session}`
+pub(crate) async fn pod_input(call: &Call<'_>) -> Result<NoContent, Error> {
+    forward(call, Kind::Pod).await
+}
+
+async fn start(call: &Call<'_>, kind: Kind) -> Result<Reply<Raw<EventStream>>, Error> {
+    call.allow_any(kind.rule())?;
     let mut fields = call.fields()?;
-    let request = read_open(&mut fields);
+    let request = read_open(&mut fields, kind);
     fields.finish()?;
     let reading = call.read_newest().await?;
-    let container = operations::find(call, &*reading.view, call.param(0), RULE)?;
-    relay::require_upgrade(&*reading.view)?;
-    drop(reading);
-    let relay = Relay::reserve(call, RULE, &container)?;
-    // Before the idempotency key is spent, so that the client can retry through a failover.
-    owner::await_reachable(call, &container).await?;
-    if call.write(Command::ContainerSession(ContainerSession { id: container.id })).await?.replayed {
+    let Place { cluster, key, source, audit } = kind.find(call, &*reading.view, call.uuid().to_string())?;
+    relay::require_version(&*reading.view, model::version::needed(&audit))?;
+    // Otherwise a full member would tell a retry that nothing has run.
+    if call.prior_outcome(&reading)?.is_some() {
         return Err(execution::requested_before());
     }
-    let request = SessionOpen { key: key(call, &container, call.uuid().to_string()), ..request };
-    let (member, output) = owner::open(call, container.cluster, method::SESSION_OPEN, &request.encode_to_vec()).await?;
+    drop(reading);
+    let relay = Relay::reserve(call, kind.rule(), source)?;
+    // Before the idempotency key is spent, so that the client can retry through a failover.
+    owner::await_reachable(call, cluster).await?;
+    if call.write(audit).await?.replayed {
+        return Err(execution::requested_before());
+    }
+    let request = SessionOpen { key, ..request };
+    let (member, output) = owner::open(call, cluster, method::SESSION_OPEN, &request.encode_to_vec()).await?;
     let opening = sse_event("open", None, &json!({"session": format!("{}.{}", member.0, request.key.id)}));
     let format = |output: Output| {
         Some(sse_event(if output.stderr { "stderr" } else { "stdout" }, None, &json!({"data": STANDARD.encode(output.data)})))
@@ -109,9 +182,8 @@ pub(crate) async fn open(call: &Call<'_>) -> Result<Reply<Raw<EventStream>>, Err
     relay.respond(output, opening, format).await
 }
 
-/// `POST /v1/containers/{container}/sessions/{session}`
-pub(crate) async fn input(call: &Call<'_>) -> Result<NoContent, Error> {
-    call.allow_any(RULE)?;
+async fn forward(call: &Call<'_>, kind: Kind) -> Result<NoContent, Error> {
+    call.allow_any(kind.rule())?;
     let mut fields = call.fields()?;
     let input = read_input(&mut fields);
     fields.finish()?;
@@ -119,10 +191,10 @@ pub(crate) async fn input(call: &Call<'_>) -> Result<NoContent, Error> {
     let (member, id) =
         call.param(1).split_once('.').and_then(|(member, id)| Some((MemberId(member.parse().ok()?), id))).ok_or_else(missing)?;
     let reading = call.read().await?;
-    let container = operations::find(call, &*reading.view, call.param(0), RULE)?;
+    let key = kind.find(call, &*reading.view, id.to_owned())?.key;
     model::member::query::all(&*reading.view)?.iter().find(|known| known.id() == member).ok_or_else(missing)?;
     drop(reading);
-    let input = SessionInput { key: key(call, &container, id.to_owned()), ..input };
+    let input = SessionInput { key, ..input };
     match call.app.handle.call(member, method::SESSION_INPUT, input.encode_to_vec().into(), call.deadline).await {
         Ok(_) => Ok(Reply::nothing()),
         Err(raft::Error::Refused(reason)) => Err(Error::class(Class::Conflict, reason)),

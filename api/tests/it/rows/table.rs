@@ -591,6 +591,8 @@ pub(super) const ROWS: &[Row] = &[
             "dry_run::unsupported_dry_run_is_refused_without_effect",
         ],
     ),
+    held("J-DRY-01", &[("POST", "/v1/dry-runs")], &["dry_run::a_sequence_builds_on_its_accepted_requests"]),
+    held("J-CALLER-01", &[("GET", "/v1/caller")], &["dry_run::templates_and_containers_support_dry_run"]),
     held("J-CERT-01", &[("GET", "/v1/clusters/{cluster}/kubeconfig")], &["certificates::a_kubeconfig_is_ready_to_use"]),
     held(
         "J-CERT-02",
@@ -615,6 +617,11 @@ pub(super) const ROWS: &[Row] = &[
         "J-SESSION-01",
         &[("POST", "/v1/containers/{container}/sessions"), ("POST", "/v1/containers/{container}/sessions/{session}")],
         &["containers::a_session_runs_once_and_only_in_its_project"],
+    ),
+    held(
+        "J-SESSION-02",
+        &[("POST", "/v1/pods/{pod}/sessions"), ("POST", "/v1/pods/{pod}/sessions/{session}")],
+        &["workloads::a_session_in_a_pod_runs_once_and_is_audited"],
     ),
     played("J-EVENT-01", thing("GET", "/v1/clusters/{cluster}/events", OK).read())
         .and(&["events::cluster_events_are_paged_and_access_checked"]),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use drivers_core::{
     Bytes, DesiredWorkload, Engine, Error, Execution, LogOptions, Mark, ObservedEngine, ObservedWorkload, Progress, Watch, WorkloadName,
-    engine::{Drain, EngineNode, JoinToken, NodeDrain, NodeReport},
+    engine::{Drain, EngineNode, JoinToken, NodeDrain, NodeReport, Session},
     limit,
     untrusted::select::Fields,
 };
@@ -13,6 +13,7 @@ use futures::{future::join_all, stream::BoxStream};
 use http::Method;
 use model::{
     id::{ClusterId, WorkloadId},
+    peer::session::SessionOpen,
     workload::WorkloadKind,
 };
 use serde_json::Value;
@@ -28,7 +29,7 @@ use crate::{
         list::{fetch, find, list_all},
         object::{self, DEFAULT, text},
         observe::{self, NodeStatus},
-        output, pod_security,
+        output, pod_security, session,
         system::{self, System},
         watch,
     },
@@ -228,7 +229,13 @@ impl Engine for KubernetesEngine {
     }
 
     async fn pod_execute(&self, _mark: &Mark, name: &WorkloadName, container: Option<&str>, command: &str) -> Result<Execution, Error> {
-        let (server_name, words) = (self.server_name(name)?, docker::split_command(command)?);
-        with_timeout(limit::OPEN, "start the command", output::execute(&self.client, &server_name, container, words)).await
+        let (command, pod_container) = (command.to_owned(), container.map(str::to_owned));
+        let request = SessionOpen { command, pod_container, no_input: true, ..SessionOpen::default() };
+        self.pod_session(name, &request).await.map(output::into_execution)
+    }
+
+    async fn pod_session(&self, name: &WorkloadName, request: &SessionOpen) -> Result<Session, Error> {
+        let (server_name, words) = (self.server_name(name)?, docker::split_command(&request.command)?);
+        with_timeout(limit::OPEN, "start the command", session::open(&self.client, &server_name, request, &words)).await
     }
 }

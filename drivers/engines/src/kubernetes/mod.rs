@@ -1,8 +1,8 @@
 //! The Kubernetes engine: pods, services and replication controllers.
 //!
-//! It uses only what every server since 1.20 has: `core/v1`, `networking.k8s.io/v1`, paginated lists, watches, server-side apply, and exec
-//! without stdin. Defaults that old servers lack are filled in (`object.rs`). `kube` provides TLS settings, authentication and the exec
-//! protocol. Requests are built here, so that each carries its [`Caller`](drivers_core::Caller) and each response has a size limit. kube's retries
+//! It uses only what every server since 1.20 has: `core/v1`, `networking.k8s.io/v1`, paginated lists, watches, server-side apply, and exec.
+//! Defaults that old servers lack are filled in (`object.rs`). `kube` provides TLS settings, authentication and the WebSocket
+//! handshake. Requests are built here, so that each carries its [`Caller`](drivers_core::Caller) and each response has a size limit. kube's retries
 //! and caches are not used.
 //!
 //! # Invariants
@@ -39,6 +39,7 @@ pub mod observe;
 mod output;
 pub mod pod_security;
 pub mod policy;
+mod session;
 mod system;
 mod transport;
 mod watch;

@@ -2,6 +2,7 @@
 
 mod apply;
 mod encryption;
+mod exec;
 mod failover;
 mod habits;
 mod kind;
