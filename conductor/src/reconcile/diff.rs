@@ -8,7 +8,7 @@ use model::{
     container::{self, Container, ContainerStatus, Wanted},
     node::{self, Node},
     operation::{self, Subject},
-    version::Gate,
+    version::{self, Gate},
     workload::{Workload, WorkloadStatus},
 };
 use raft::handle::SharedView;
@@ -16,31 +16,36 @@ use raft::handle::SharedView;
 use crate::{
     cluster::observe,
     error::TaskError,
-    reconcile::{cluster_view, poll::PollResult},
+    reconcile::{cluster_view, lost_replicas, poll::PollResult},
     workload,
 };
 
-/// Returns the differences between a poll and the current records. `busy` subjects are skipped, because their steps report them.
+/// Returns the differences between a poll and the current records, and the containers that have lost replicas. `busy` subjects are
+/// skipped, because their steps report them.
 pub(crate) fn between(
     view: &SharedView,
     cluster: &Cluster,
     epoch: u64,
     seen: &PollResult,
     busy: &dyn Fn(Subject) -> bool,
-) -> Result<Option<Observation>, TaskError> {
+) -> Result<(Option<Observation>, Vec<Container>), TaskError> {
     let mut observation = Observation { cluster: cluster.id, epoch, ..Observation::default() };
     let open = operation::query::open(&**view, cluster.id)?;
-    let acted: Vec<_> = open.iter().map(operation::Operation::subject).collect();
+    let acted: Vec<_> = open.iter().filter(|operation| !operation.kind().executes()).map(operation::Operation::subject).collect();
     let idle = |subject| !busy(subject) && !acted.contains(&subject);
-    let failure = seen.engine.as_ref().err();
+    let (failure, mut lost) = (seen.engine.as_ref().err(), Vec::new());
     if seen.containers.is_some() || failure.is_some() {
-        let has_details = Gate::ContainerDetails.is_open(model::meta::cluster_version(&**view)?);
+        let version = model::meta::cluster_version(&**view)?;
+        let has_details = Gate::ContainerDetails.is_open(version);
         for record in container::query::of_cluster(&**view, cluster.id, &Page::ALL)? {
             if record.revision <= seen.before.index && idle(Subject::Container(record.id)) {
                 observation.containers.extend(match &seen.containers {
                     Some(containers) => container_diff(&record, containers, has_details),
                     None => failure.and_then(|error| container_unknown(&record, error)),
                 });
+                if version >= version::ROLLOUTS && seen.containers.as_ref().is_some_and(|found| lost_replicas::is_lost(&record, found)) {
+                    lost.push(record);
+                }
             }
         }
     }
@@ -74,7 +79,7 @@ pub(crate) fn between(
     }
     let still = observation.containers.is_empty() && observation.workloads.is_empty();
     let nothing = observation.observed.is_none() && still && !observation.nodes_seen;
-    Ok((!nothing).then_some(observation))
+    Ok(((!nothing).then_some(observation), lost))
 }
 
 /// A container is not known to run while its engine does not respond.

@@ -184,12 +184,13 @@ impl Poller {
         let Some(cluster) = cluster else { return Ok(()) };
         let is_held = seen.condition.as_ref().is_some_and(|condition| condition.is_held);
         healer.down = poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none() && !is_held);
-        let changes = diff::between(&view, &cluster, self.handle.epoch, seen, &|subject| busy.is_some_and(|busy| busy(subject)))?;
+        let (changes, lost) = diff::between(&view, &cluster, self.handle.epoch, seen, &|subject| busy.is_some_and(|busy| busy(subject)))?;
         self.finish(if changes.is_some() { PollOutcome::Changed } else { unchanged });
         if changes.is_none() && seen.provisioned.is_some() && seen.has_nodes() {
             self.agreed_revision = seen.condition.as_ref().map(|condition| condition.revision);
         }
-        let has_lost = Box::pin(lost_replicas::heal(&self.shared, &view, (self.cluster, self.handle.epoch), seen)).await?;
+        let has_lost = !lost.is_empty();
+        Box::pin(lost_replicas::heal(&self.shared, &cluster, self.handle.epoch, lost)).await?;
         if let Some(changes) = changes {
             self.reports.submit(changes).await;
         } else if baseline.is_none() && !suspects && !has_lost && busy.is_none() && !cluster_view.needs_node_status() {

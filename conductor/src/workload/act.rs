@@ -1,17 +1,14 @@
 //! Engine calls for operations on containers and workloads.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use drivers_core::{DesiredWorkload, Engine, Error, Execution, Mark, ObservedContainer, ObservedWorkload, Progress, WorkloadName};
-use futures::StreamExt;
+use drivers_core::{DesiredWorkload, Engine, Error, Mark, ObservedContainer, ObservedWorkload, Progress, WorkloadName};
 use model::{
     command::{ContainerObservation, WorkloadObservation},
     container::Container,
     operation::{Kind, Operation},
-    peer::Output,
     workload::Workload,
 };
-use tokio::sync::mpsc;
 
 use crate::{
     reconcile::{effect::Effect, pacer::Pacer},
@@ -22,16 +19,12 @@ use crate::{
     },
 };
 
-/// Time a reader of output may stall before it is dropped. The command keeps running.
-const PATIENCE: Duration = Duration::from_secs(30);
-
 /// Makes one call for a step on a container.
 pub(crate) async fn call_container(
     home: &ContainerHost<'_>,
     mark: &Mark,
     (step, operation): (&str, &Operation),
     container: &Container,
-    caller: Option<mpsc::Sender<Output>>,
     pacer: &mut Pacer<'_>,
 ) -> Result<Effect, Error> {
     let (id, engine) = (container.id, home.engine);
@@ -58,10 +51,7 @@ pub(crate) async fn call_container(
             engine.remove(mark, id).await?;
             return Ok(Effect::default());
         }
-        _ => {
-            let execution = engine.execute(mark, id, operation.command.as_deref().unwrap_or_default()).await?;
-            return collect(execution, caller).await;
-        }
+        kind => return Err(Error::Refused(format!("{} does not change a container", kind.word()))),
     };
     let seen = container_observation(container, &seen);
     Ok(Effect { external_id: seen.engine_id.clone(), seen: Some(seen), ..Effect::default() })
@@ -86,18 +76,10 @@ pub(crate) async fn call_workload(
     mark: &Mark,
     operation: &Operation,
     workload: &Workload,
-    caller: Option<mpsc::Sender<Output>>,
 ) -> Result<Effect, Error> {
     let name = WorkloadName::from(&workload.spec);
-    match operation.kind() {
-        Kind::WorkloadDelete => {
-            return Ok(engine.withdraw(mark, workload.id, &name).await?.into());
-        }
-        Kind::WorkloadExecute => {
-            let (container, command) = (operation.pod_container.as_deref(), operation.command.as_deref().unwrap_or_default());
-            return collect(engine.pod_execute(mark, &name, container, command).await?, caller).await;
-        }
-        _ => {}
+    if operation.kind() == Kind::WorkloadDelete {
+        return Ok(engine.withdraw(mark, workload.id, &name).await?.into());
     }
     Ok(match engine.apply(mark, &DesiredWorkload::read(&encryption::decrypted(shared, workload).await?)?).await? {
         Progress::Done(seen) => {
@@ -121,19 +103,4 @@ pub(crate) fn workload_observation(seen: &ObservedWorkload) -> WorkloadObservati
         replicas: seen.replicas,
         ready: seen.ready,
     }
-}
-
-/// Streams the output to the caller and waits for the command to exit. A caller that disconnects does not end the command.
-async fn collect(mut execution: Execution, mut caller: Option<mpsc::Sender<Output>>) -> Result<Effect, Error> {
-    while let Some(piece) = execution.output.next().await {
-        let data = piece?;
-        if let Some(sender) = &caller
-            && sender.send_timeout(Output { data, ..Output::default() }, PATIENCE).await.is_err()
-        {
-            caller = None;
-        }
-    }
-    let exit_code = execution.exit.await?;
-    let reason = exit_code.map_or_else(|| "exit status unknown".to_owned(), |code| format!("exit status {code}"));
-    Ok(Effect { reason: Some(reason), exit_code, ..Effect::default() })
 }

@@ -7,7 +7,7 @@ use drivers_core::{
     engine::{Converging, Rollout},
 };
 use model::{
-    container::{Container, ContainerSpec, Wanted, query},
+    container::{Container, ContainerSpec, ContainerStatus, Wanted, query},
     operation::Kind,
 };
 
@@ -18,19 +18,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Bounds the calls to an engine that accepts changes without making them.
 const STEP_INTERVAL: Duration = Duration::from_millis(20);
 
-fn is_swarm_mode(home: &ContainerHost<'_>) -> bool {
-    home.cluster.template.coe == "swarm-mode"
-}
-
 /// Creates the lost replicas of a container that serves, so that a start can run them.
 pub(super) async fn restore(home: &ContainerHost<'_>, mark: &Mark, container: &Container, pacer: &mut Pacer<'_>) -> Result<(), Error> {
-    // A service has one template for all its tasks, so a start would spread the failed settings.
-    if is_swarm_mode(home) && !container.is_settled() && container.rollout_failure.is_some() {
-        return Err(Error::State("the container's last update has failed; roll back first".to_owned()));
-    }
     let count = container.spec.replica_count();
     let is_service = container.spec.serves() && container.engine_id.is_some();
-    if is_service && home.engine.container(container.id).await?.is_none_or(|seen| seen.lacks(count)) {
+    // An engine may be unable to start its replicas without spreading the failed settings.
+    let has_failed = container.engine_id.is_some() && !container.is_settled() && container.rollout_failure.is_some();
+    if has_failed || (is_service && home.engine.container(container.id).await?.is_none_or(|seen| seen.lacks(count))) {
         Box::pin(converge(home, mark, Kind::ContainerStart, container, pacer)).await?;
     }
     Ok(())
@@ -51,13 +45,13 @@ pub(super) async fn converge(
         container.spec = ContainerSpec { name: container.spec.name.clone(), replicas: container.spec.replicas, ..*previous };
     }
     let desired = desired(home, mark, &container, pacer).await?;
-    // The creation has failed, and only a creation chooses the node for a service's volumes.
-    if is_swarm_mode(home) && container.engine_id.is_none() {
-        home.engine.create(mark, &desired).await?;
-    }
+    let is_paused = container.wanted() == Wanted::Paused && container.status() == ContainerStatus::Paused;
     let starts = kind != Kind::ContainerStart && should_run(home, &container).await?;
     loop {
         let pause = match home.engine.converge(mark, &desired, Rollout { starts, is_proven, only_heals }).await? {
+            Converging::Done(seen) if is_paused && seen.status == ContainerStatus::Running => {
+                return home.engine.pause(mark, seen.id).await;
+            }
             Converging::Done(seen) => return Ok(*seen),
             Converging::Changed => STEP_INTERVAL,
             Converging::Waiting(_) if starts && !should_run(home, &container).await? => {
@@ -73,10 +67,6 @@ pub(super) async fn converge(
 }
 
 async fn desired(home: &ContainerHost<'_>, mark: &Mark, container: &Container, pacer: &mut Pacer<'_>) -> Result<DesiredContainer, Error> {
-    // A service keeps its node and its mounts.
-    if is_swarm_mode(home) && container.engine_id.is_some() {
-        return Ok(container.into());
-    }
     loop {
         match home.with_volumes(mark, container).await? {
             Progress::Done(desired) => return Ok(desired),

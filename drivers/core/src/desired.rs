@@ -7,6 +7,7 @@ use model::{
     container::{Container, ContainerSpec},
     driver::Subject,
     id::{ClusterId, ContainerId},
+    network::Cidr,
     nodegroup::NodeGroup,
     template::TemplateSpec,
 };
@@ -56,6 +57,12 @@ impl DesiredCluster {
         Subject { cluster: &self.spec, template: &self.template }
     }
 
+    /// Returns the range of the network that the engine must create for its containers, if any.
+    pub fn container_network(&self) -> Option<Cidr> {
+        let is_wanted = labels::CONTAINER_NETWORK.applies(self.subject()) && labels::CONTAINER_NETWORK.is_on(&self.spec.labels);
+        labels::CONTAINER_NETWORK_CIDR.cidr(&self.spec.labels).ok().filter(|_| is_wanted)
+    }
+
     /// Returns the error for an action that the cluster's driver lacks.
     pub fn unsupported(&self, action: &str) -> Error {
         Error::Refused(format!("the driver {:?} cannot {action}", self.driver))
@@ -101,10 +108,13 @@ pub struct DesiredContainer {
     pub machine: Option<String>,
     /// The address on which its ports are published; `None` for all of the host's.
     pub publish_address: Option<IpAddr>,
+    /// Whether the engine has had it before, so that its volumes may hold data.
+    pub has_existed: bool,
 }
 
 impl From<&Container> for DesiredContainer {
     fn from(container: &Container) -> Self {
-        Self { id: container.id, spec: container.spec.clone(), project_id: container.project_id.clone(), ..Self::default() }
+        let (id, has_existed) = (container.id, container.engine_id.is_some());
+        Self { id, has_existed, spec: container.spec.clone(), project_id: container.project_id.clone(), ..Self::default() }
     }
 }

@@ -6,8 +6,10 @@ use std::{io::Write, process::Command, time::Duration};
 use drivers::Settings;
 use drivers_contract as contract;
 use drivers_contract::{CheckResult, Fixture};
-use drivers_core::{DesiredCluster, Error, Mark, Phase, Progress, Provisioned, Registry};
+use drivers_core::{DesiredCluster, DesiredContainer, Error, Mark, Phase, Progress, Provisioned, Registry};
+use futures::TryStreamExt as _;
 use model::{
+    container::ContainerSpec,
     id::OperationId,
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup},
     template::TemplateSpec,
@@ -120,6 +122,29 @@ async fn inhabit<F: Future<Output = CheckResult>>(part: impl FnOnce(Fixture) -> 
     part(Fixture { engine, image: GUEST.to_owned(), cluster: swarm.desired.id, seed: fresh() }).await
 }
 
+/// Uses the manager as the engine of a `swarm` cluster whose provisioner creates no network, as with `heat`.
+async fn names_on_a_single_engine() -> CheckResult {
+    let Some(swarm) = swarm().await else { return Ok(()) };
+    for (created_version, label, resolves) in [(0, "true", false), (model::VERSION, "false", false), (model::VERSION, "", true)] {
+        let mut cluster = DesiredCluster { coe: "swarm".to_owned(), driver: "heat".to_owned(), ..desired(NODE, 0) };
+        (cluster.spec.created_version, cluster.spec.labels) =
+            (created_version, [("container_network".to_owned(), label.to_owned())].into());
+        let engine = swarm.registry.connect(&cluster, &Provisioned { network: None, ..swarm.made.clone() }).map_err(said)?;
+        let (mark, ids) = (mark(&cluster), [(); 2].map(|()| Uuid::from_u128(fresh()).into()));
+        for (name, id) in ["db", "web"].map(str::to_owned).into_iter().zip(ids) {
+            let spec = ContainerSpec { name, image: GUEST.to_owned(), command: Some("sleep 600".to_owned()), ..ContainerSpec::default() };
+            engine.create(&mark, &DesiredContainer { id, spec, ..DesiredContainer::default() }).await.map_err(said)?;
+            engine.start(&mark, id).await.map_err(said)?;
+        }
+        let ping = engine.execute(&mark, ids[1], "ping -c 1 db").await.map_err(said)?;
+        let output = text(&ping.output.try_collect::<Vec<_>>().await.map_err(said)?.concat());
+        if output.contains("bytes from 10.100.") != resolves {
+            return Err(format!("version {created_version} with the label {label:?}: {output}"));
+        }
+    }
+    Ok(())
+}
+
 /// Runs all container checks but pausing. They run in sequence, because they compare the shared swarm's lists.
 #[tokio::test]
 async fn a_swarm_keeps_the_contract_of_containers() {
@@ -132,7 +157,8 @@ async fn a_swarm_keeps_the_contract_of_containers() {
         inhabit(|place| async move { contract::refusals(&place).await }).await?;
         inhabit(|place| async move { contract::interruption(&place).await }).await?;
         inhabit(|place| async move { contract::logs(&place).await }).await?;
-        inhabit(|place| async move { contract::executions(&place).await }).await
+        inhabit(|place| async move { contract::executions(&place).await }).await?;
+        names_on_a_single_engine().await
     }
     .await;
     if let Some(swarm) = swarm().await {

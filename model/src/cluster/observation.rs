@@ -75,9 +75,11 @@ fn store_cluster(context: &mut Context<'_>, previous: &Cluster, observed: Observ
     record::replace(context.tables, Some(previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
     if emit_event {
-        let words =
-            cluster.observed.as_ref().and_then(|seen| seen.health_reason.values().find(|word| !matches!(word.as_str(), "ok" | "True")));
-        let draft = EventDraft::cluster(&cluster, "observed").because(words.map(String::as_str)).epoch(epoch);
+        let mut parts = cluster.observed.iter().flat_map(|seen| &seen.health_reason);
+        let reason = parts.find(|(_, state)| !matches!(state.as_str(), "ok" | "True")).map(|(part, state)| {
+            if part.ends_with(".Ready") && context.is_open(Gate::ObservedReasons) { format!("{part}: {state}") } else { state.clone() }
+        });
+        let draft = EventDraft::cluster(&cluster, "observed").because(reason.as_deref()).epoch(epoch);
         context.event(draft.outlook(health));
     }
 }
@@ -163,7 +165,8 @@ fn observe_container(context: &mut Context<'_>, cluster: &Cluster, seen: &Contai
 fn store(context: &mut Context<'_>, previous: &Container, container: &Container, epoch: u64) {
     record::replace(context.tables, Some(previous), container);
     context.changes.push(Change::Container(container.id, container.cluster));
-    context.event(EventDraft::container(container, "observed").epoch(epoch));
+    let reason = container.status_reason.as_deref().filter(|_| context.is_open(Gate::ObservedReasons));
+    context.event(EventDraft::container(container, "observed").because(reason).epoch(epoch));
 }
 
 fn observe_nodes(context: &mut Context<'_>, cluster: &Cluster, seen: &Observation) -> Result<bool, Fault> {

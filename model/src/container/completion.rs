@@ -31,6 +31,7 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
     if succeeded {
         if operation.kind() == Kind::ContainerUpdate {
             (container.settled_version, container.rollout) = (container.spec.version, None);
+            container.held_ports.clear();
         }
         if !end.observed {
             assume_status(&mut container, operation.kind());
@@ -75,9 +76,7 @@ fn fail(context: &Context<'_>, container: &mut Container, operation: &Operation,
         _ => {}
     }
     container.status_reason.clone_from(&end.reason);
-    if matches!(container.wanted(), Wanted::Deleted | Wanted::Created)
-        || !operation::query::open_of_container(context.tables, container.cluster, container.id)?.is_empty()
-    {
+    if matches!(container.wanted(), Wanted::Deleted | Wanted::Created) || operation::query::is_changing(context, container)? {
         return Ok(());
     }
     match container.status() {

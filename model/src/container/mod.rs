@@ -93,6 +93,9 @@ pub struct Container {
     /// The log time of the last one, in milliseconds.
     #[prost(uint64, tag = "254")]
     pub healed_ms: u64,
+    /// The ports from before an unfinished update, which its old replicas and a rollback need.
+    #[prost(message, repeated, tag = "255")]
+    pub held_ports: Vec<Port>,
 }
 
 /// The fields of a container that the user sets.

@@ -60,7 +60,8 @@ fn scope(cluster: ClusterId, shares_host: bool) -> [u8; 16] {
 /// Returns the sort keys of a container's rows in [`Index::ContainerByPort`].
 pub(super) fn index_keys(container: &Container) -> impl Iterator<Item = Vec<u8>> {
     let scope = scope(container.cluster, container.shares_host);
-    let ports = container.spec.ports.iter().flat_map(|port| port.host_ports().map(|number| (port.udp, number)));
+    let (ports, mut seen) = (container.spec.ports.iter().chain(&container.held_ports), BTreeSet::new());
+    let ports = ports.flat_map(|port| port.host_ports().map(|number| (port.udp, number))).filter(move |port| seen.insert(*port));
     ports.map(move |(udp, number)| [scope.as_slice(), &[udp.into()], &number.to_be_bytes()].concat())
 }
 

@@ -16,7 +16,9 @@ use crate::{
     message::Message,
     operation::{self, Kind, Request, end::supersede},
     outcome::Class,
-    ownership, record, weight,
+    ownership, record,
+    version::Gate,
+    weight,
 };
 
 /// The pause after the first healing, which doubles up to 640 s. A program that keeps removing a replica must not flood the log.
@@ -35,7 +37,8 @@ impl Container {
     pub fn may_heal(&self, at_ms: u64) -> bool {
         let restarts = match self.spec.restart_policy() {
             RestartPolicy::No => false,
-            RestartPolicy::OnFailure => self.exit_code != Some(0),
+            // A job can end and be removed between two polls, so its exit code may never be seen.
+            RestartPolicy::OnFailure => self.exit_code != Some(0) && (!self.spec.ports.is_empty() || self.spec.health_check.is_some()),
             RestartPolicy::Always => true,
         };
         let backoff_ms = self.heals.checked_sub(1).map_or(0, |doublings| FIRST_BACKOFF_MS << doublings.min(MAX_DOUBLINGS));
@@ -51,7 +54,7 @@ fn admit(context: &Context<'_>, container: &Container, operation: OperationId) -
     if cluster.coe == "mesos" {
         return refuse(Class::Invalid, "coe-unfit", "on Mesos, only a container's name can be changed; create another container");
     }
-    if container.wanted() == Wanted::Paused {
+    if container.wanted() == Wanted::Paused && !context.is_open(Gate::PausedUpdates) {
         return refuse(Class::Conflict, "container-paused", "the container is paused; unpause or stop it first");
     }
     operation::ensure_unused_id(context, operation)?;
@@ -77,15 +80,18 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ContainerRollout) -> C
     if previous.spec.volumes != target.spec.volumes {
         return refuse(Class::Invalid, "volumes-fixed", Message::VolumesImmutable);
     }
-    let spec = ContainerSpec { ports: port::assign(context, &cluster, target, &previous.spec.ports)?, ..target.spec.clone() };
+    let own = [&previous.spec.ports[..], &previous.held_ports].concat();
+    let spec = ContainerSpec { ports: port::assign(context, &cluster, target, &own)?, ..target.spec.clone() };
     weight::ensure_fits(context, cluster.id, spec.weight(), previous.spec.weight())?;
     envelope::validate_key(context, cluster.id, target.data_key.as_ref())?;
     envelope::keep_key(context, cluster.id, target.data_key.as_ref())?;
     supersede(context, &cluster, "the container has a newer update", |operation| {
         operation.container == Some(previous.id) && matches!(operation.kind(), Kind::ContainerUpdate | Kind::ContainerHeal)
     })?;
-    let container =
-        Container { spec, shares_host: target.shares_host, rollout: Some(target.operation), rollout_failure: None, ..previous.clone() };
+    let is_first = previous.rollout.is_none() && context.is_open(Gate::HeldPorts);
+    let held_ports = if is_first { &previous.spec.ports } else { &previous.held_ports }.clone();
+    let shares_host = target.shares_host || (previous.shares_host && !held_ports.is_empty());
+    let container = Container { spec, shares_host, held_ports, rollout: Some(target.operation), rollout_failure: None, ..previous.clone() };
     accept(context, &previous, container, Request::new(target.operation, &cluster, Kind::ContainerUpdate, target.timeout_ms))
 }
 
@@ -109,7 +115,7 @@ pub(crate) fn heal(context: &mut Context<'_>, command: &ContainerHeal) -> Comman
     };
     ownership::apply::ensure_current(context.tables, previous.cluster, command.epoch)?;
     let cluster = admit(context, &previous, command.operation)?;
-    let is_idle = cluster.operation.is_none() && operation::query::open_of_container(context.tables, cluster.id, previous.id)?.is_empty();
+    let is_idle = cluster.operation.is_none() && !operation::query::is_changing(context, &previous)?;
     if !is_idle || !previous.may_heal(context.at_ms) {
         return refuse(Class::Conflict, "heal-not-due", format!("container {} cannot be healed now", previous.id));
     }

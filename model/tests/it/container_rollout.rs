@@ -49,10 +49,24 @@ fn only_a_finished_update_settles_and_a_failed_one_keeps_the_container_wanted() 
     world.done(Command::OperationRetry(OperationRetry { operation: id(41), retry: id(42), secrets: None }));
     world.end(id(42), epoch, State::Succeeded).unwrap();
     assert_eq!((stored(&world).settled_version, stored(&world).rollout, stored(&world).rollout_failure), (41, None, None));
-    for (kind, operation, code) in [(Kind::ContainerPause, 50, "container-paused"), (Kind::ContainerDelete, 51, "container-deleting")] {
-        world.act(id(20), kind, operation).unwrap();
-        assert_eq!(world.refused(update(&world, 43, 2)).code, code);
+    world.act(id(20), Kind::ContainerPause, 50).unwrap();
+    world.done(update(&world, 43, 2));
+    world.act(id(20), Kind::ContainerDelete, 51).unwrap();
+    assert_eq!(world.refused(update(&world, 44, 2)).code, "container-deleting");
+}
+
+#[test]
+fn former_host_ports_are_free_only_after_a_successful_update() {
+    let (mut world, epoch) = running();
+    let ports = vec![Port { container_port: 80, host_port: 30_002, ..Port::default() }];
+    let (cluster, spec) = (stored(&world).cluster, ContainerSpec { ports, ..ContainerSpec::default() });
+    let rival = Command::ContainerCreate(ContainerCreate { id: id(21), cluster, spec, operation: id(70), ..Default::default() });
+    for (number, replicas, end) in [(40, 3, State::Succeeded), (41, 1, State::Failed), (42, 3, State::Failed), (43, 2, State::Succeeded)] {
+        world.done(update(&world, number, replicas));
+        assert_eq!(world.refused(rival.clone()).code, "port-taken");
+        world.end(id(number.into()), epoch, end).unwrap();
     }
+    world.done(rival);
 }
 
 #[test]
@@ -64,6 +78,8 @@ fn healing_needs_a_restart_policy_the_current_epoch_and_a_pause() {
     assert_eq!(world.refused(heal(epoch, 60)).code, "heal-not-due");
     world.end(id(40), epoch, State::Succeeded).unwrap();
     assert_ne!(world.refused(heal(epoch - 1, 60)).code, "heal-not-due");
+    let (kind, command) = (Kind::ContainerExecute.into(), Some("sleep 600".to_owned()));
+    world.done(Command::ContainerAct(ContainerAct { id: id(20), kind, operation: id(59), timeout_ms: 0, command }));
     world.done(heal(epoch, 60));
     world.end(id(60), epoch, State::Failed).unwrap();
     let mut container = stored(&world);

@@ -218,6 +218,13 @@ impl Client {
                     self.noted(Method::PUT, &format!("{path}/{action}"), None).await;
                 }
             }
+            if self.rng.random_bool(0.4) {
+                let patch = json!([{"op": "add", "path": "/restart_policy", "value": "always"}]);
+                self.noted(Method::PATCH, &path, Some(&patch)).await;
+                if self.rng.random_bool(0.3) {
+                    self.noted(Method::POST, &format!("{path}/rollback"), None).await;
+                }
+            }
             if self.rng.random_bool(0.7) {
                 self.noted(Method::DELETE, &path, None).await;
             }

@@ -5,7 +5,7 @@
 //! network, as with the Docker driver, which names the bridge after the cluster. There is no fencing.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use drivers_core::{
     Connector, DesiredCluster, DesiredContainer, Engine, Error, Mark, ObservedContainer, ObservedEngine, ObservedNode, Phase, Progress,
     Provisioned, Provisioner, Registry,
+    engine::{Converging, Rollout},
 };
 use model::{
     cluster::Health,
@@ -44,6 +45,8 @@ enum Change {
     Create(Box<DesiredContainer>),
     Status(ContainerId, ContainerStatus),
     Remove(ContainerId),
+    /// Removes the replica with this number, and not its successor.
+    Retire(ContainerId, u64),
     NetworkCreate,
     NetworkRemove(u64),
 }
@@ -63,6 +66,7 @@ struct Made {
     number: u64,
     name: String,
     status: ContainerStatus,
+    version: u64,
 }
 
 #[derive(Default)]
@@ -71,6 +75,8 @@ struct World {
     next: u64,
     containers: BTreeMap<ContainerId, Made>,
     networks: BTreeMap<u64, (ClusterId, u64)>,
+    /// The containers that have vanished once.
+    lost: BTreeSet<ContainerId>,
     flights: Vec<Flight>,
     results: BTreeMap<u64, Result<(), Error>>,
     journal: Vec<Effect>,
@@ -117,6 +123,11 @@ impl Cloud {
     /// Containers that are there, by id with their cluster.
     pub fn containers(&self) -> BTreeMap<ContainerId, ClusterId> {
         self.world().containers.iter().map(|(id, found)| (*id, found.cluster)).collect()
+    }
+
+    /// Returns the version of the spec that a container has, if it exists.
+    pub fn version(&self, id: ContainerId) -> Option<u64> {
+        self.world().containers.get(&id).map(|found| found.version)
     }
 
     /// Networks that are there, by cluster.
@@ -234,6 +245,7 @@ impl World {
                         number: self.next,
                         name: desired.spec.name.clone(),
                         status: ContainerStatus::Stopped,
+                        version: desired.spec.version,
                     };
                     self.containers.insert(desired.id, made);
                 }
@@ -248,6 +260,10 @@ impl World {
                 None => ("container.status", Some(*id), false, Err(Error::Gone(id.to_string()))),
             },
             Change::Remove(id) => ("container.remove", Some(*id), self.containers.remove(id).is_some(), Ok(())),
+            Change::Retire(id, number) => {
+                let is_same = self.containers.get(id).is_some_and(|found| found.number == *number);
+                ("container.remove", Some(*id), is_same && self.containers.remove(id).is_some(), Ok(()))
+            }
             Change::NetworkCreate => {
                 let there = self.networks.values().any(|(cluster, _)| *cluster == flight.mark.cluster);
                 if !there {
@@ -285,7 +301,10 @@ impl Engine for Cloud {
 
     async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
         self.think().await;
-        let world = self.world();
+        let world = &mut *self.world();
+        // Half of the updated containers vanish once, so that their owners must heal them.
+        let vanishes = |found: &Made| found.cluster == cluster && found.status == ContainerStatus::Running && found.version % 2 == 1;
+        world.containers.retain(|id, found| !(vanishes(found) && world.lost.insert(*id)));
         Ok(world.containers.iter().filter(|(_, found)| found.cluster == cluster).map(|(id, found)| seen(*id, found)).collect())
     }
 
@@ -300,6 +319,18 @@ impl Engine for Cloud {
             self.act(mark, Change::Create(Box::new(container.clone()))).await?;
         }
         self.seen(container.id).ok_or_else(|| Error::Broken("it is gone again".to_owned()))
+    }
+
+    async fn converge(&self, mark: &Mark, container: &DesiredContainer, rollout: Rollout) -> Result<Converging, Error> {
+        self.think().await;
+        let (id, found) = (container.id, self.world().containers.get(&container.id).cloned());
+        let change = match found {
+            None => Change::Create(Box::new(container.clone())),
+            Some(found) if found.version != container.spec.version && !rollout.only_heals => Change::Retire(id, found.number),
+            Some(found) if found.status == ContainerStatus::Stopped && rollout.starts => Change::Status(id, ContainerStatus::Running),
+            Some(found) => return Ok(Converging::Done(Box::new(seen(id, &found)))),
+        };
+        self.act(mark, change).await.map(|()| Converging::Changed)
     }
 
     async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {

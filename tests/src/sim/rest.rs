@@ -148,8 +148,14 @@ fn outside(world: &World) -> Result<Vec<String>, String> {
     let view = view(&handle)?;
     let fault = |fault: model::Fault| fault.to_string();
     let clusters: BTreeSet<_> = record::all::<Cluster>(&*view).map_err(fault)?.into_iter().map(|cluster| cluster.id).collect();
-    let containers: BTreeSet<_> = record::all::<Container>(&*view).map_err(fault)?.into_iter().map(|container| container.id).collect();
-    let mut wrong = Vec::new();
+    let (mut containers, mut wrong) = (BTreeSet::new(), Vec::new());
+    for container in record::all::<Container>(&*view).map_err(fault)? {
+        let (id, found) = (container.id, world.cloud.version(container.id));
+        if found.map_or(container.may_heal(u64::MAX), |version| container.rollout.is_none() && version != container.spec.version) {
+            wrong.push(format!("container {id} has the version {found:?} instead of {}", container.spec.version));
+        }
+        containers.insert(id);
+    }
     for id in world.cloud.containers().keys().filter(|id| !containers.contains(id)) {
         wrong.push(format!("container {id} is an orphan"));
     }

@@ -94,10 +94,7 @@ pub(super) fn patched(spec: &ContainerSpec, body: &[u8], rules: &Rules) -> Resul
     fields.finish()?;
     if !named.iter().any(|name| name == "registry") {
         // Otherwise a user who may update the container could have the password sent to any host.
-        if spec.registry.is_some() && registry_host(&new.image) != registry_host(&spec.image) {
-            return Err(Error::invalid("the image is in another registry; replace or remove registry too"));
-        }
-        new.registry.clone_from(&spec.registry);
+        new.registry = spec.registry.clone().filter(|_| registry_host(&new.image) == registry_host(&spec.image));
     }
     Ok(new)
 }
@@ -125,7 +122,7 @@ mod tests {
         let rules = Rules { internal: &[], fixed: &[], dictionaries: &[] };
         let change = |image: &str| patched(&spec, format!(r#"[{{"op":"replace","path":"/image","value":"{image}"}}]"#).as_bytes(), &rules);
         assert_eq!(change("r.example/b:2").unwrap().registry, spec.registry);
-        assert!(["other.example/a:1", "a:1", "r.example:1/a"].iter().all(|image| change(image).is_err()));
+        assert!(["other.example/a:1", "a:1", "r.example:1/a"].iter().all(|image| change(image).unwrap().registry.is_none()));
     }
 
     #[test]

@@ -14,6 +14,7 @@ use drivers_core::{
 use futures::stream::BoxStream;
 use model::{
     id::{ClusterId, ContainerId},
+    network::Cidr,
     peer::session::SessionOpen,
 };
 use tokio::time::Instant;
@@ -21,7 +22,7 @@ use tokio::time::Instant;
 use crate::docker::{
     changes::{self, Change},
     client::{CallError, Client, with_timeout},
-    containers, events, observe, output, rollout, session, volumes,
+    containers, events, networks, observe, output, rollout, session, volumes,
 };
 
 /// The driver whose clusters run on the member's own engine.
@@ -31,14 +32,21 @@ pub const LOCAL_DRIVER: &str = "local";
 #[derive(Clone, Debug)]
 pub struct DockerEngine {
     client: Arc<Client>,
-    /// The network for new containers; `None` uses Docker's default.
+    /// The network that the provisioner has created for the containers.
     network: Option<String>,
+    /// The range of the network that the engine creates instead. Without either, containers use Docker's default.
+    range: Option<Cidr>,
 }
 
 impl DockerEngine {
     /// Creates an engine that puts its containers into `network`.
     pub fn new(client: Arc<Client>, network: Option<String>) -> Self {
-        Self { client, network }
+        Self { client, network, range: None }
+    }
+
+    async fn network(&self, mark: &Mark) -> Result<Option<String>, Error> {
+        let Some(range) = self.range else { return Ok(self.network.clone()) };
+        Ok(Some(Box::pin(networks::create_on_node(&self.client, mark, range)).await?.id))
     }
 
     async fn change(&self, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
@@ -84,12 +92,12 @@ impl Engine for DockerEngine {
     }
 
     async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
-        let create = containers::create(&self.client, mark, container, self.network.as_deref());
+        let create = async { containers::create(&self.client, mark, container, self.network(mark).await?.as_deref()).await };
         with_timeout(limit::CREATE, "create the container", create).await
     }
 
     async fn converge(&self, mark: &Mark, container: &DesiredContainer, rollout: Rollout) -> Result<Converging, Error> {
-        let step = rollout::step(&self.client, mark, container, rollout, self.network.as_deref());
+        let step = async { rollout::step(&self.client, mark, container, rollout, self.network(mark).await?.as_deref()).await };
         with_timeout(limit::CREATE, "update the container", Box::pin(step)).await
     }
 
@@ -194,7 +202,8 @@ impl Connector for DockerConnector {
         }
         let address = provisioned.api_address.as_deref();
         let address = address.ok_or_else(|| Error::Broken("the address of the cluster's engine is not known yet".to_owned()))?;
-        Ok(Arc::new(DockerEngine::new(self.client(address, cluster.access.as_ref())?, provisioned.network.clone())))
+        let (network, range) = (provisioned.network.clone(), cluster.container_network().filter(|_| provisioned.network.is_none()));
+        Ok(Arc::new(DockerEngine { client: self.client(address, cluster.access.as_ref())?, network, range }))
     }
 }
 

@@ -10,11 +10,11 @@
 use std::time::Duration;
 
 use bollard::{
-    models::{Network, NetworkCreateRequest},
+    models::{Ipam, IpamConfig, Network, NetworkCreateRequest},
     query_parameters::ListNetworksOptionsBuilder,
 };
 use drivers_core::{Error, Mark, TaggedResource, mark};
-use model::id::ClusterId;
+use model::{id::ClusterId, network::Cidr};
 
 use crate::docker::{
     client::{CallError, Client},
@@ -23,6 +23,8 @@ use crate::docker::{
 
 /// The option that names the bridge interface.
 const INTERFACE: &str = "com.docker.network.bridge.name";
+/// Docker assumes 1500, but the tunnels of a cloud leave less, and it then drops large packets.
+const MTU: (&str, &str) = ("com.docker.network.driver.mtu", "1400");
 /// Attempts after conflicts, before the create fails as busy.
 const MAX_ATTEMPTS: u32 = 15;
 /// Pause between those attempts.
@@ -61,6 +63,27 @@ pub async fn list_tagged(client: &Client) -> Result<Vec<TaggedResource>, Error> 
 
 /// Creates or adopts the cluster's network.
 pub async fn create(client: &Client, mark: &Mark) -> Result<Found, Error> {
+    create_as(client, mark, spec(mark)).await
+}
+
+/// Creates or adopts the network on a cluster's own node.
+pub(super) async fn create_on_node(client: &Client, mark: &Mark, range: Cidr) -> Result<Found, Error> {
+    create_as(client, mark, on_nodes(spec(mark), range)).await
+}
+
+/// Returns the request for the network that spans a swarm.
+pub(crate) fn overlay(mark: &Mark, range: Cidr) -> NetworkCreateRequest {
+    on_nodes(NetworkCreateRequest { driver: Some("overlay".to_owned()), options: None, ..spec(mark) }, range)
+}
+
+/// A range that a swarm chooses may be that of its own nodes.
+fn on_nodes(mut request: NetworkCreateRequest, range: Cidr) -> NetworkCreateRequest {
+    request.options.get_or_insert_default().insert(MTU.0.to_owned(), MTU.1.to_owned());
+    let config = IpamConfig { subnet: Some(range.trunc().to_string()), ..IpamConfig::default() };
+    NetworkCreateRequest { ipam: Some(Ipam { config: Some(vec![config]), ..Ipam::default() }), ..request }
+}
+
+async fn create_as(client: &Client, mark: &Mark, request: NetworkCreateRequest) -> Result<Found, Error> {
     let docker = client.docker()?;
     let mut last = String::new();
     for _ in 0..MAX_ATTEMPTS {
@@ -69,7 +92,7 @@ pub async fn create(client: &Client, mark: &Mark) -> Result<Found, Error> {
             return remove_duplicates(client, oldest, found).await;
         }
         model::fault_point!("docker::network::before");
-        let created = docker.create_network(spec(mark)).await;
+        let created = docker.create_network(request.clone()).await;
         model::fault_point!("docker::network::made", Err(Error::Timeout("the answer was lost".to_owned())));
         match created.map_err(CallError::from) {
             Ok(_) => {}

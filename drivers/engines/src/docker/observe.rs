@@ -101,8 +101,23 @@ fn status(state: &ContainerState) -> ContainerStatus {
 
 fn reason(state: &ContainerState, restarts: i64) -> Option<String> {
     let is_up = matches!(state.status, Some(DockerStatus::RUNNING | DockerStatus::RESTARTING));
-    let count = (is_up && restarts > 0).then(|| format!("{restarts} restart{}", if restarts == 1 { "" } else { "s" }));
+    let count = (is_up && restarts > 0).then(|| restart_count(restarts));
     count.into_iter().chain(cause(state)).reduce(|count, cause| format!("{count}; {cause}"))
+}
+
+pub(crate) fn restart_count(restarts: i64) -> String {
+    format!("{restarts} restart{}", if restarts == 1 { "" } else { "s" })
+}
+
+/// Returns the reason for which an ended container was killed, if it was.
+pub(crate) fn kill_reason(reported: &ContainerInspectResponse) -> Option<String> {
+    let state = reported.state.as_ref()?;
+    if state.oom_killed == Some(true) {
+        return cause(state);
+    }
+    // Docker calls every ended container unhealthy.
+    let (failures, allowed) = (state.health.as_ref()?.failing_streak?, reported.config.as_ref()?.healthcheck.as_ref()?.retries?);
+    failed_check(state).filter(|_| failures >= allowed)
 }
 
 fn failed_check(state: &ContainerState) -> Option<String> {

@@ -27,6 +27,7 @@ pub(crate) struct Replica {
     pub(crate) is_staged: bool,
     /// Its last start; `None` if it has never run, or was only listed.
     pub(crate) started: Option<Timestamp>,
+    /// The number of its restarts, while it waits for the next. Only then does Docker show why it has ended.
     pub(crate) restarts: i64,
 }
 
@@ -45,6 +46,12 @@ pub(crate) fn missing(index: u32) -> Error {
     Error::Gone(format!("the container has no replica {}", index.saturating_add(1)))
 }
 
+/// Returns whether a replica that runs since `started` is only between two crashes.
+pub(crate) fn is_looping(restarts: i64, started: Option<&str>, now: Option<Timestamp>) -> bool {
+    let uptime = now.and_then(|now| Some(now.duration_since(started?.parse().ok()?)));
+    restarts >= LOOP_RESTARTS && uptime.is_none_or(|uptime| uptime < STABLE)
+}
+
 /// Says that only some replicas run, with the reason of another one.
 pub(crate) fn shortfall(running: u32, count: u32, reason: Option<&str>) -> String {
     format!("{running} of {count} replicas are running{}", reason.map(|reason| format!("; {reason}")).unwrap_or_default())
@@ -61,12 +68,13 @@ impl Replica {
         let (count, index) = (count(labels), labels.get(mark::REPLICA).and_then(|index| index.parse().ok()).unwrap_or(0));
         let serving = count.map(|_| serving(&reported, host, now));
         let started = reported.state.as_ref().and_then(|state| state.started_at.as_ref()?.parse::<Timestamp>().ok());
+        let is_restarting = reported.state.as_ref().is_some_and(|state| state.status == Some(DockerStatus::RESTARTING));
         Some(Self {
             index,
             version: version(labels),
             is_staged: reported.name.as_ref().is_some_and(|own| own.ends_with(name::STAGED)),
             started: started.filter(|started| *started > Timestamp::UNIX_EPOCH),
-            restarts: reported.restart_count.unwrap_or(0),
+            restarts: reported.restart_count.filter(|_| is_restarting).unwrap_or(0),
             observed: ObservedContainer { serving, ..observe::container(reported)? },
         })
     }
@@ -90,8 +98,7 @@ fn serving(reported: &ContainerInspectResponse, host: &str, now: Option<Timestam
     };
     let ports = reported.network_settings.as_ref().and_then(|settings| settings.ports.as_ref());
     let endpoints = ports.map(|ports| endpoints(ports, host)).unwrap_or_default();
-    let uptime = now.and_then(|now| Some(now.duration_since(state.started_at.as_ref()?.parse().ok()?)));
-    if reported.restart_count >= Some(LOOP_RESTARTS) && uptime.is_none_or(|uptime| uptime < STABLE) {
+    if is_looping(reported.restart_count.unwrap_or(0), state.started_at.as_deref(), now) {
         return Serving { endpoints, ..Serving::default() };
     }
     Serving { running: 1, health: health.map(i32::from), endpoints }

@@ -29,7 +29,7 @@ fn phase(replica: &Replica, spec: &ContainerSpec, now: Option<Timestamp>) -> Pha
     match (observed.status, serving.health.map(|_| serving.health())) {
         (ContainerStatus::Stopped, _) if replica.started.is_none() => Phase::Created,
         (ContainerStatus::Stopped, _) if is_job && observed.exit_code == Some(0) => Phase::Ready,
-        (ContainerStatus::Running, Some(ContainerHealth::Healthy)) => Phase::Ready,
+        (ContainerStatus::Running, Some(ContainerHealth::Healthy)) | (ContainerStatus::Paused, _) => Phase::Ready,
         (ContainerStatus::Running, None) if serving.running > 0 && has_settled => Phase::Ready,
         (ContainerStatus::Running, None) if replica.restarts < MAX_RESTARTS => Phase::Starting,
         (ContainerStatus::Running, Some(ContainerHealth::Starting)) => Phase::Starting,

@@ -22,10 +22,14 @@ pub fn labels(mark: &Mark, desired: &DesiredContainer) -> HashMap<String, String
 }
 
 /// Lets the network's other containers resolve the name. One with a dot is left out, because it could hide a host of the internet.
-fn alias(name: &str, network: &str) -> Option<NetworkingConfig> {
+pub(crate) fn aliases(name: &str) -> Option<Vec<String>> {
     let is_label = (1..=63).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-    let endpoint = EndpointSettings { aliases: Some(vec![name.to_owned()]), ..EndpointSettings::default() };
-    is_label.then(|| NetworkingConfig { endpoints_config: Some([(network.to_owned(), endpoint)].into()) })
+    is_label.then(|| vec![name.to_owned()])
+}
+
+fn attachment(name: &str, network: &str) -> Option<NetworkingConfig> {
+    let endpoint = EndpointSettings { aliases: Some(aliases(name)?), ..EndpointSettings::default() };
+    Some(NetworkingConfig { endpoints_config: Some([(network.to_owned(), endpoint)].into()) })
 }
 
 pub(crate) fn nano_cpus(millicpus: u32) -> i64 {
@@ -67,7 +71,7 @@ pub(crate) fn body(mark: &Mark, desired: &DesiredContainer, replica: u32, networ
         labels: Some(labels),
         exposed_ports: ports.as_ref().map(|ports| ports.keys().cloned().collect()),
         healthcheck: spec.health_check.as_ref().map(health_check::config).transpose()?,
-        networking_config: network.and_then(|network| alias(&spec.name, network)),
+        networking_config: network.and_then(|network| attachment(&spec.name, network)),
         host_config: Some(HostConfig {
             memory,
             nano_cpus: spec.millicpus.map(nano_cpus),

@@ -14,25 +14,27 @@ use drivers_core::{
 use futures::stream::BoxStream;
 use model::{
     id::{ClusterId, ContainerId},
+    network::Cidr,
     peer::session::SessionOpen,
 };
 use tokio::time::Instant;
 
 use super::{
-    address::node_endpoint,
-    nodes,
+    exits, network, nodes,
     observe::{self, ObservedService},
     rollout,
     services::{self, Change, LAST_REQUEST_RESERVE, manager_error},
-    volumes,
+    spec, volumes,
 };
-use crate::docker::{Client, DockerConnector, events, output, replicas, session, with_timeout};
+use crate::docker::{Client, DockerConnector, events, output, replicas, session, spec::aliases, with_timeout};
 
 /// A client for one cluster's swarm, through one of its managers.
 #[derive(Clone, Debug)]
 pub struct SwarmEngine {
     manager: Arc<Client>,
     clients: Arc<DockerConnector>,
+    /// The range of the containers' network, if they have one.
+    range: Option<Cidr>,
 }
 
 impl SwarmEngine {
@@ -56,19 +58,7 @@ impl SwarmEngine {
     async fn place(&self, observed: &ObservedService, replica: u32) -> Result<(Arc<Client>, String), Error> {
         let stopped = || Error::State("the container is not running".to_owned());
         let task = task_of(observed, replica)?.filter(|task| has_process(observed, task)).ok_or_else(stopped)?;
-        let status = task.status.as_ref().and_then(|status| status.container_status.as_ref());
-        let id = status.and_then(|status| status.container_id.clone()).ok_or_else(stopped)?;
-        let node = task.node_id.as_deref().ok_or_else(stopped)?;
-        let docker = self.manager.docker()?;
-        let own = docker.info().await.map_err(|failure| manager_error(failure.into()))?.swarm.and_then(|swarm| swarm.node_id);
-        if own.as_deref() == Some(node) {
-            return Ok((Arc::clone(&self.manager), id));
-        }
-        let reported = docker.inspect_node(node).await.map_err(|failure| manager_error(failure.into()))?;
-        let host = reported.status.and_then(|status| status.addr).unwrap_or_default();
-        let address = node_endpoint(self.manager.address(), &host)
-            .ok_or_else(|| Error::Refused("the container runs on a node for which the swarm reports no usable IP address".to_owned()))?;
-        Ok((self.clients.client(&address, self.manager.access())?, id))
+        nodes::container_of(&self.manager, &self.clients, task).await
     }
 }
 
@@ -114,11 +104,15 @@ impl Engine for SwarmEngine {
     }
 
     async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
-        with_timeout(limit::LOOK, "list the services", services::list(&self.manager, cluster)).await
+        let list = async { exits::explain(&self.manager, &self.clients, services::list(&self.manager, cluster).await?).await };
+        with_timeout(limit::LOOK, "list the services", Box::pin(list)).await
     }
 
     async fn container(&self, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
-        let look = async { Ok(services::inspect(&self.manager, id).await?.map(|(_, container)| container)) };
+        let look = async {
+            let found = Vec::from_iter(services::inspect(&self.manager, id).await?);
+            Ok(exits::explain(&self.manager, &self.clients, found).await?.pop())
+        };
         with_timeout(limit::LOOK, "inspect the service", Box::pin(look)).await
     }
 
@@ -129,13 +123,26 @@ impl Engine for SwarmEngine {
     async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
         let create = async {
             let machine = volumes::place(&self.manager, &self.clients, container).await?;
-            services::create(&self.manager, mark, container, machine.as_deref()).await
+            let mut service = spec::service(mark, container, machine.as_deref())?;
+            if let Some(range) = self.range {
+                let name = network::create(&self.manager, mark, range).await?;
+                network::attach(&mut service, Some(name), aliases(&container.spec.name));
+            }
+            services::create(&self.manager, mark, container, &service).await
         };
         with_timeout(limit::CREATE, "create the service", Box::pin(create)).await
     }
 
     async fn converge(&self, mark: &Mark, container: &DesiredContainer, rollout: Rollout) -> Result<Converging, Error> {
-        with_timeout(limit::CREATE, "update the service", Box::pin(rollout::step(&self.manager, mark, container, rollout))).await
+        // Only the service knew the node of its local volumes. On another node, it would start without its data.
+        let may_create = !container.has_existed || container.spec.volumes.is_empty() || container.machine.is_some();
+        let step = async {
+            match rollout::step(&self.manager, &self.clients, mark, container, rollout).await {
+                Err(Error::Gone(_)) if may_create => self.create(mark, container).await.map(|_| Converging::Changed),
+                result => result,
+            }
+        };
+        with_timeout(limit::CREATE, "update the service", Box::pin(step)).await
     }
 
     async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
@@ -214,6 +221,6 @@ impl Connector for SwarmConnector {
         let address = provisioned.api_address.as_deref();
         let address = address.ok_or_else(|| Error::Broken("the address of the cluster's manager is not known yet".to_owned()))?;
         let manager = self.clients.client(address, cluster.access.as_ref())?;
-        Ok(Arc::new(SwarmEngine { manager, clients: Arc::clone(&self.clients) }))
+        Ok(Arc::new(SwarmEngine { manager, clients: Arc::clone(&self.clients), range: cluster.container_network() }))
     }
 }

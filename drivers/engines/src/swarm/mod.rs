@@ -9,10 +9,12 @@
 //!
 //! # Limitations
 //! Swarm mode cannot pause. Exec goes to the container's node, whose engine must listen on its swarm address and the manager's port.
-//! Overlay networks, secrets and configs are not supported, because the REST API cannot express them.
+//! Further networks, secrets and configs are not supported, because the REST API cannot express them.
 
 mod address;
 mod engine;
+mod exits;
+mod network;
 mod nodes;
 mod observe;
 mod ports;

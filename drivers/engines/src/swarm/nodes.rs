@@ -1,12 +1,12 @@
-//! Drains and removes the nodes of a swarm.
+//! Reaches, drains and removes the nodes of a swarm.
 //!
 //! A drain sets the availability to `drain`, and stores its record in a node label. Updates carry the version that was read. A swarm does
 //! not report boots, so a rebuilt node that keeps its swarm ID counts as back as soon as it is ready.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use bollard::{
-    models::{Node, NodeSpec, NodeSpecAvailabilityEnum as Availability, NodeSpecRoleEnum as Role, NodeState, TaskState},
+    models::{Node, NodeSpec, NodeSpecAvailabilityEnum as Availability, NodeSpecRoleEnum as Role, NodeState, Task, TaskState},
     query_parameters::{DeleteNodeOptionsBuilder, ListTasksOptionsBuilder, UpdateNodeOptionsBuilder},
 };
 use drivers_core::{
@@ -16,8 +16,8 @@ use drivers_core::{
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::services::manager_error;
-use crate::docker::{CallError, Client};
+use super::{address::node_endpoint, services::manager_error};
+use crate::docker::{CallError, Client, DockerConnector};
 
 /// The label of a node that we have drained.
 const LABEL: &str = "jeroboam.drain";
@@ -56,6 +56,20 @@ async fn inspect(manager: &Client, id: &str) -> Result<Option<Node>, Error> {
         Err(CallError::Response(404, _)) => Ok(None),
         Err(failure) => Err(manager_error(failure)),
     }
+}
+
+/// Returns the client for a task's node, and the ID of its container there.
+pub(super) async fn container_of(manager: &Arc<Client>, clients: &DockerConnector, task: &Task) -> Result<(Arc<Client>, String), Error> {
+    let id = task.status.as_ref().and_then(|status| status.container_status.as_ref()?.container_id.clone());
+    let (id, node) = id.zip(task.node_id.as_deref()).ok_or_else(|| Error::State("the container is on no node".to_owned()))?;
+    let own = manager.docker()?.info().await.map_err(|failure| manager_error(failure.into()))?.swarm.and_then(|swarm| swarm.node_id);
+    if own.as_deref() == Some(node) {
+        return Ok((Arc::clone(manager), id));
+    }
+    let host = inspect(manager, node).await?.and_then(|node| node.status?.addr).unwrap_or_default();
+    let address = node_endpoint(manager.address(), &host)
+        .ok_or_else(|| Error::Refused("the container runs on a node for which the swarm reports no usable IP address".to_owned()))?;
+    Ok((clients.client(&address, manager.access())?, id))
 }
 
 /// Lists the nodes. A manager without a quorum returns an error instead.
@@ -125,7 +139,7 @@ pub(super) async fn remove(manager: &Client, id: &str) -> Result<(), Error> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex};
+    use std::sync::Mutex;
 
     use axum::{
         Json, Router,

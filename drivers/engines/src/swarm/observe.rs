@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bollard::models::{
     EndpointPortConfigProtocolEnum as Protocol, Node, NodeSpecAvailabilityEnum as Availability, NodeSpecRoleEnum as Role, NodeState,
-    Service, SystemInfo, Task, TaskState as State,
+    Service, SystemInfo, Task, TaskSpec, TaskState as State,
 };
 use drivers_core::{Mark, ObservedContainer, ObservedEngine, ObservedNode, mark};
 use model::{
@@ -29,32 +29,38 @@ pub(super) struct ObservedService {
     pub(super) task: Option<Task>,
     /// The task of each replica, in the order of their slots.
     pub(super) tasks: Vec<Task>,
+    /// The tasks of each replica since its last start or update, oldest first.
+    pub(super) histories: Vec<Vec<Task>>,
+}
+
+fn history(mut tasks: Vec<&Task>) -> Vec<Task> {
+    let created = |task: &Task| task.created_at.as_deref().and_then(|created| created.parse::<jiff::Timestamp>().ok());
+    tasks.sort_by_key(|task| (created(task), task.version.as_ref().and_then(|version| version.index)));
+    let run = |task: &Task| (round(task.spec.as_ref()), version(task.spec.as_ref()));
+    tasks.chunk_by(|a, b| run(a) == run(b)).next_back().unwrap_or_default().iter().copied().cloned().collect()
 }
 
 /// Returns the task that shows a replica's state: its newest, or the one whose end the swarm is about to restart it for.
-fn telling(mut tasks: Vec<&Task>) -> Option<&Task> {
-    let created = |task: &Task| task.created_at.as_deref().and_then(|created| created.parse::<jiff::Timestamp>().ok());
-    tasks.sort_by_key(|task| (created(task), task.version.as_ref().and_then(|version| version.index)));
-    let newest = tasks.pop()?;
+fn telling(history: &[Task]) -> Option<&Task> {
+    let (newest, older) = history.split_last()?;
     let has_ended = |task: &&Task| matches!(state(task), Some(State::COMPLETE | State::FAILED | State::REJECTED));
     let is_waiting = state(newest).is_some_and(|state| state < State::STARTING);
-    Some(
-        tasks
-            .pop()
-            .filter(has_ended)
-            .filter(|ended| is_waiting && round(ended.spec.as_ref()) == round(newest.spec.as_ref()))
-            .unwrap_or(newest),
-    )
+    Some(older.last().filter(has_ended).filter(|_| is_waiting).unwrap_or(newest))
 }
 
-fn round(spec: Option<&bollard::models::TaskSpec>) -> u64 {
+/// Returns the version of the container's spec that a task runs.
+pub(super) fn version(task: Option<&TaskSpec>) -> u64 {
+    task.and_then(|task| task.container_spec.as_ref()?.labels.as_ref()).map_or(0, replicas::version)
+}
+
+fn round(spec: Option<&TaskSpec>) -> u64 {
     spec.and_then(|spec| spec.force_update).unwrap_or(0)
 }
 
 impl ObservedService {
     /// Pairs a service with its tasks in `tasks`.
     pub(super) fn of(service: Service, tasks: &[Task]) -> Self {
-        let mut observed = Self { service, task: None, tasks: Vec::new() };
+        let mut observed = Self { service, task: None, tasks: Vec::new(), histories: Vec::new() };
         let (count, mut slots) = (usize::try_from(observed.count()).unwrap_or(1), BTreeMap::<_, Vec<&Task>>::new());
         let tasks = Vec::from_iter(tasks.iter().filter(|task| task.service_id == observed.service.id));
         // Scaling down leaves the ended tasks of the removed slots.
@@ -63,10 +69,11 @@ impl ObservedService {
         for task in tasks.into_iter().filter(|task| kept.len() < count || kept.contains(&task.slot)) {
             slots.entry(task.slot.filter(|_| count > 1)).or_default().push(task);
         }
-        let mut own = Vec::from_iter(slots.into_values().filter_map(telling));
+        observed.histories = slots.into_values().map(history).collect();
         // A slot from before a stop may be left beside the new ones.
-        own.sort_by_key(|task| (std::cmp::Reverse(round(task.spec.as_ref())), task.slot));
-        observed.tasks = own.into_iter().take(count).cloned().collect();
+        observed.histories.sort_by_key(|all| all.last().map(|task| (std::cmp::Reverse(round(task.spec.as_ref())), task.slot)));
+        observed.histories.truncate(count);
+        observed.tasks = observed.histories.iter().filter_map(|history| telling(history)).cloned().collect();
         let behind = observed.tasks.iter().find(|task| observed.state_of(task) != Some(State::RUNNING));
         observed.task = behind.or(observed.tasks.first().filter(|_| observed.tasks.len() == count)).cloned();
         observed

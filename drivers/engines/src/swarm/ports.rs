@@ -26,8 +26,8 @@ pub(super) async fn check_room(manager: &Client, desired: &DesiredContainer) -> 
 }
 
 /// Replaces the node IDs in the containers' endpoints with the nodes' names and addresses.
-pub(super) async fn locate(manager: &Client, containers: &mut [ObservedContainer]) -> Result<(), Error> {
-    let serving = containers.iter_mut().filter_map(|container| container.serving.as_mut());
+pub(super) async fn locate(manager: &Client, containers: Vec<&mut ObservedContainer>) -> Result<(), Error> {
+    let serving = containers.into_iter().filter_map(|container| container.serving.as_mut());
     let endpoints: Vec<&mut Endpoint> = serving.flat_map(|serving| &mut serving.endpoints).collect();
     if endpoints.is_empty() {
         return Ok(());

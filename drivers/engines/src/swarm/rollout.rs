@@ -1,5 +1,7 @@
 //! Updates a service. The swarm itself replaces its tasks one at a time, and pauses at the first that fails.
 
+use std::sync::Arc;
+
 use bollard::models::{
     ServiceSpec, ServiceSpecUpdateConfig, ServiceSpecUpdateConfigFailureActionEnum as FailureAction,
     ServiceUpdateStatusStateEnum as UpdateState, Task, TaskSpec, TaskState,
@@ -11,31 +13,32 @@ use drivers_core::{
 };
 
 use super::{
-    observe::{ObservedService, state},
+    exits, network,
+    observe::{ObservedService, state, version},
     ports,
     services::{self, Change},
     spec,
 };
-use crate::docker::{self, Client, images, replicas};
-
-fn version(task: Option<&TaskSpec>) -> u64 {
-    task.and_then(|task| task.container_spec.as_ref()?.labels.as_ref()).map_or(0, replicas::version)
-}
+use crate::docker::{self, Client, DockerConnector, images};
 
 fn template(observed: &ObservedService) -> Option<&TaskSpec> {
     observed.service.spec.as_ref()?.task_template.as_ref()
 }
 
-pub(super) async fn step(client: &Client, mark: &Mark, desired: &DesiredContainer, rollout: Rollout) -> Result<Converging, Error> {
-    let (observed, container) = match services::find_owned(client, mark.cluster, desired.id).await {
-        // Only the service knew the node of its volumes. On another node, it would start without its data.
-        Err(Error::Gone(_)) if desired.spec.volumes.is_empty() => {
-            return services::create(client, mark, desired, None).await.map(|_| Converging::Changed);
-        }
-        found => found?,
-    };
+pub(super) async fn step(
+    client: &Arc<Client>,
+    clients: &DockerConnector,
+    mark: &Mark,
+    desired: &DesiredContainer,
+    rollout: Rollout,
+) -> Result<Converging, Error> {
+    let (observed, container) = services::find_owned(client, mark.cluster, desired.id).await?;
     services::check_epoch(&observed, &container, mark)?;
     if rollout.only_heals {
+        // A service has one template for all its tasks, so a start would spread the failed settings.
+        if !rollout.is_proven && version(template(&observed)) != desired.spec.version {
+            return Err(Error::State("the container's last update has failed; roll back first".to_owned()));
+        }
         let container = if rollout.starts { Box::pin(services::change(client, mark, desired.id, Change::Start)).await? } else { container };
         return Ok(Converging::Done(Box::new(container)));
     }
@@ -44,6 +47,10 @@ pub(super) async fn step(client: &Client, mark: &Mark, desired: &DesiredContaine
         check(client, &observed, desired, (&container.image, rollout)).await?;
         services::update(client, &observed, desired.id, target(&observed, mark, desired, count)?, desired.spec.registry.as_ref()).await?;
         return Ok(Converging::Changed);
+    }
+    let failed = current(&observed, desired).find(|task| matches!(state(task), Some(TaskState::FAILED | TaskState::REJECTED)));
+    if let Some(task) = failed.filter(|_| rollout.starts) {
+        return Err(failure(exits::kill_reason(client, clients, task).await.or_else(|| task.status.as_ref()?.err.clone())));
     }
     let pending = if rollout.starts { progress(&observed, desired)? } else { None };
     Ok(pending.map_or_else(|| Converging::Done(Box::new(container)), Converging::Waiting))
@@ -72,6 +79,11 @@ async fn check(
 
 fn target(observed: &ObservedService, mark: &Mark, desired: &DesiredContainer, count: i64) -> Result<ServiceSpec, Error> {
     let mut service = spec::changed(spec::service(mark, desired, None)?, mark, count, false);
+    if let Some(old) = template(observed).and_then(|old| old.networks.as_ref()?.first().cloned()) {
+        // Scaling after a rename must replace no task.
+        let keeps_tasks = version(template(observed)) == desired.spec.version;
+        network::attach(&mut service, old.target, if keeps_tasks { old.aliases } else { docker::spec::aliases(&desired.spec.name) });
+    }
     let (old, new) = (template(observed).cloned().unwrap_or_default(), service.task_template.get_or_insert_default());
     // The swarm replaces a task for any difference, so the marks stay those of the creation. A rollback then spares the old tasks.
     (new.placement, new.force_update) = (old.placement, old.force_update);
@@ -90,18 +102,25 @@ fn target(observed: &ObservedService, mark: &Mark, desired: &DesiredContainer, c
     Ok(service)
 }
 
+/// Returns the tasks that have the spec's version.
+fn current<'a>(observed: &'a ObservedService, desired: &DesiredContainer) -> impl Iterator<Item = &'a Task> {
+    observed.tasks.iter().filter(|task| version(task.spec.as_ref()) == desired.spec.version)
+}
+
+fn failure(reason: Option<String>) -> Error {
+    Error::State(format!("a replica has failed: {}", reason.unwrap_or_default()))
+}
+
 /// Returns the reason to wait, if there is one.
 fn progress(observed: &ObservedService, desired: &DesiredContainer) -> Result<Option<String>, Error> {
-    let current = || observed.tasks.iter().filter(|task| version(task.spec.as_ref()) == desired.spec.version);
+    let current = || current(observed, desired);
     let update = observed.service.update_status.clone().unwrap_or_default();
-    let failed = current().find(|task| matches!(state(task), Some(TaskState::FAILED | TaskState::REJECTED)));
     let ready = current().filter(|task| matches!(state(task), Some(TaskState::RUNNING | TaskState::COMPLETE))).count();
     let count = desired.spec.replica_count();
     // The swarm also pauses for a job that has ended well.
     let is_finished_job = !desired.spec.serves() && current().any(|task| state(task) == Some(TaskState::COMPLETE));
-    if failed.is_some() || (update.state == Some(UpdateState::PAUSED) && !is_finished_job) {
-        let reason = failed.and_then(|task| task.status.as_ref()?.err.clone()).or(update.message).unwrap_or_default();
-        return Err(Error::State(format!("a replica has failed: {reason}")));
+    if update.state == Some(UpdateState::PAUSED) && !is_finished_job {
+        return Err(failure(update.message));
     }
     let is_done = u32::try_from(ready) == Ok(count) && update.state != Some(UpdateState::UPDATING);
     Ok((!is_done).then(|| format!("{ready} of {count} replicas are up to date")))

@@ -88,7 +88,7 @@ pub(super) async fn inspect(client: &Client, id: ContainerId) -> Result<Option<(
     let observed = ObservedService::of(service, &tasks);
     match observed.container().filter(|container| container.id == id) {
         Some(mut container) => {
-            ports::locate(client, std::slice::from_mut(&mut container)).await?;
+            ports::locate(client, vec![&mut container]).await?;
             Ok(Some((observed, container)))
         }
         None => Err(Error::Refused(format!("swarm service {name} already exists and was not created by Jeroboam"))),
@@ -120,16 +120,17 @@ async fn services(client: &Client, filter: &std::collections::HashMap<String, Ve
 }
 
 /// Lists a cluster's containers, ordered by ID.
-pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
+pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<(ObservedService, ObservedContainer)>, Error> {
     let services = services(client, &name::of_cluster(cluster)).await?;
     if services.len() > limit::CONTAINERS {
         return Err(Error::Broken(format!("cannot list the cluster's {} containers: the limit is {}", services.len(), limit::CONTAINERS)));
     }
     let tasks = if services.is_empty() { Vec::new() } else { tasks(client, None).await? };
-    let observed = services.into_iter().filter_map(|service| ObservedService::of(service, &tasks).container());
-    let mut observed: Vec<ObservedContainer> = observed.filter(|observed| observed.cluster == cluster).collect();
-    observed.sort_by_key(|observed| observed.id);
-    ports::locate(client, &mut observed).await?;
+    let observed = services.into_iter().map(|service| ObservedService::of(service, &tasks));
+    let mut observed = Vec::from_iter(observed.filter_map(|service| service.container().map(|container| (service, container))));
+    observed.retain(|(_, container)| container.cluster == cluster);
+    observed.sort_by_key(|(_, container)| container.id);
+    ports::locate(client, observed.iter_mut().map(|(_, container)| container).collect()).await?;
     Ok(observed)
 }
 
@@ -165,15 +166,13 @@ pub(super) fn check_epoch(observed: &ObservedService, container: &ObservedContai
     Err(Error::Refused(format!("the container {id} was changed under the epoch {epoch}, which is newer than {}", mark.epoch)))
 }
 
-/// Creates or adopts a container, pinned to `machine` if given. The unique name decides races: after a conflict, the loser adopts the
-/// winner's service.
+/// Creates or adopts a container. The unique name decides races: after a conflict, the loser adopts the winner's service.
 pub(super) async fn create(
     client: &Client,
     mark: &Mark,
     desired: &DesiredContainer,
-    machine: Option<&str>,
+    definition: &ServiceSpec,
 ) -> Result<ObservedContainer, Error> {
-    let definition = spec::service(mark, desired, machine)?;
     for _ in 0..MAX_ATTEMPTS {
         if let Some((_, container)) = inspect(client, desired.id).await? {
             check_owner(mark.cluster, &container)?;

@@ -380,6 +380,7 @@ async fn kept(cloud: &Cloud, desired: &DesiredCluster) {
     let (made, borrowed) = (Volume { size: Some(1), ..at("/made") }, Volume { id: Some(delegated.clone()), ..at("/lent") });
     let container = |number: u128, volumes: Vec<Volume>| DesiredContainer {
         publish_address: None,
+        has_existed: false,
         id: Uuid::from_u128((u128::from(std::process::id()) << 64) + number).into(),
         spec: ContainerSpec { volumes, ..ContainerSpec::default() },
         project_id: project_id.clone(),

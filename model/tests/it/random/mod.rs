@@ -313,8 +313,24 @@ fn clusters() -> impl Strategy<Value = Command> {
         1 => (some(), present(), "[ab]").prop_map(|(container, expected_revision, name)| {
             Command::ContainerUpdate(ContainerUpdate { id: container, expected_revision, spec: ContainerSpec { name, ..ContainerSpec::default() }, ..Default::default() })
         }),
+        2 => rollouts(),
         4 => (some(), 3_i32..12, operation()).prop_map(|(container, kind, operation)| {
             Command::ContainerAct(ContainerAct { id: container, kind, operation: id(operation), timeout_ms: 50, command: Some("ls".to_owned()) })
+        }),
+    ]
+}
+
+fn rollouts() -> impl Strategy<Value = Command> {
+    prop_oneof![
+        2 => (some(), present(), operation(), 0_u32..4, 1_u32..3).prop_map(|(container, expected_revision, operation, host_port, replicas)| {
+            let ports = vec![model::container::Port { host_port, ..Default::default() }];
+            let restart_policy = model::container::RestartPolicy::Always.into();
+            let spec = ContainerSpec { version: host_port.into(), replicas: Some(replicas), ports, restart_policy, ..ContainerSpec::default() };
+            let target = ContainerCreate { id: container, spec, operation: id(operation), timeout_ms: 50, ..Default::default() };
+            Command::ContainerRollout(ContainerRollout { expected_revision, target })
+        }),
+        1 => (some(), present(), operation()).prop_map(|(container, epoch, operation)| {
+            Command::ContainerHeal(ContainerHeal { id: container, epoch, operation: id(operation), timeout_ms: 50 })
         }),
     ]
 }
@@ -507,9 +523,23 @@ fn late_bind(tables: &MemoryTables, command: &mut Command) {
             let present = model::node::query::by_id(tables, update.node.id).unwrap();
             update.expected_revision = present.map_or(0, |node| node.revision);
         }
+        _ => late_bind_workloads(tables, command),
+    }
+}
+
+fn late_bind_workloads(tables: &MemoryTables, command: &mut Command) {
+    match command {
         Command::ContainerUpdate(update) if update.expected_revision == 0 => {
             let present = model::container::query::by_id(tables, update.id).unwrap();
             update.expected_revision = present.map_or(0, |container| container.revision);
+        }
+        Command::ContainerRollout(ContainerRollout { expected_revision, target }) => {
+            let present = model::container::query::by_id(tables, target.id).unwrap().unwrap_or_default();
+            (target.cluster, *expected_revision) = (present.cluster, *expected_revision + present.revision);
+        }
+        Command::ContainerHeal(heal) if heal.epoch == 0 => {
+            let cluster = model::container::query::by_id(tables, heal.id).unwrap().unwrap_or_default().cluster;
+            heal.epoch = model::ownership::query::of(tables, cluster).unwrap().map_or(0, |ownership| ownership.epoch);
         }
         Command::WorkloadUpdate(update) if update.expected_revision == 0 => {
             let present = model::workload::query::by_id(tables, update.id).unwrap();

@@ -6,6 +6,8 @@ use std::{
     process::Stdio,
 };
 
+use serde_json::Value;
+
 use super::{
     DOCKER, Tenant,
     registry::{BUSYBOX, docker, has_docker},
@@ -62,23 +64,54 @@ fn a_job_finds_its_server_and_returns_its_exit_status() {
     });
 }
 
+/// The behaviour that a single engine and a swarm share.
+fn check_problems(tenant: &Tenant) {
+    let run = "container run --cluster web --name";
+    for (name, file) in [("well", "passwd"), ("sick", "missing")] {
+        let check = format!("--health-cmd 'wget -q -O /dev/null http://127.0.0.1/{file} || exit 1' --health-interval 1s");
+        tenant.text(&format!("{run} {name} --restart always {check} {BUSYBOX} {SERVER}"));
+    }
+    tenant.text(&format!("{run} loop --restart always {BUSYBOX} sh -c 'sleep 0.5; exit 1'"));
+    // The kernel's notice of a kill can reach Docker after the exit, so the shell outlives its child.
+    tenant.text(&format!("{run} greedy -m 16m {BUSYBOX} sh -c 'dd if=/dev/zero of=/dev/null bs=200M count=1; sleep 2; exit 137'"));
+    // The filter reads the records. A list shows them too if the engine is slow, and they follow `show` by up to a poll.
+    wait_until("the list names each problem", || {
+        let listed = tenant.json("api get containers?problem=true");
+        let rows = listed["containers"].as_array().unwrap();
+        println!("{listed}");
+        let expected = [("sick", "404 Not Found"), ("loop", " restarts"), ("greedy", "out of memory")];
+        let fits = |(row, (name, part)): (&Value, (&str, &str))| row["name"] == name && row["problem"]["cause"].to_string().contains(part);
+        rows.len() == 3 && rows.iter().zip(expected).all(fits) && rows[1]["state"] == "restarting" && rows[2]["state"] == "failed"
+    });
+    wait_until("the table shows the crash loop", || tenant.text("container ls").contains("Restarting"));
+    assert!(tenant.until("well", |shown| shown["health"] == "healthy")["problem"].is_null());
+}
+
 #[test]
 fn crash_loops_and_failed_checks_are_named() {
     with_cluster(|tenant| {
-        for (name, file) in [("well", "passwd"), ("sick", "missing")] {
-            let check = format!("--health-cmd 'wget -q -O /dev/null http://127.0.0.1/{file} || exit 1' --health-interval 1s");
-            tenant.text(&format!("container run --cluster web --name {name} {check} {BUSYBOX} {SERVER}"));
-        }
-        tenant.text(&format!("container run --cluster web --name loop --restart always {BUSYBOX} sh -c 'sleep 0.5; exit 1'"));
-        let has_cause =
-            |name, part| tenant.until(name, |shown| shown["problem"]["cause"].as_str().is_some_and(|cause| cause.contains(part)));
-        assert_eq!(has_cause("sick", "404 Not Found")["state"], "unhealthy");
-        assert_eq!(has_cause("loop", " restarts")["state"], "restarting");
-        assert!(tenant.text("container ls").contains("Restarting"));
-        assert!(tenant.until("well", |shown| shown["health"] == "healthy")["problem"].is_null());
-        wait_until("both problems are recorded", || {
-            let listed = tenant.json("api get containers?problem=true");
-            listed["containers"].as_array().unwrap().iter().map(|row| &row["name"]).eq(["sick", "loop"])
-        });
+        check_problems(tenant);
+        tenant.until("sick", |shown| shown["state"] == "unhealthy");
     });
+}
+
+#[test]
+fn names_and_problems_on_real_nodes_of_a_swarm() {
+    if !super::has_nodes("jeroboam/swarm-node:1") || !has_docker(&[]) {
+        return;
+    }
+    let tenant = Tenant::with_docker(1);
+    let _cluster = Cluster::swarm(&tenant);
+    tenant.text(&format!("container run --cluster web --name db -v /data {BUSYBOX} {SERVER}"));
+    // With a port, each replica has a node of its own, so one of them crosses the overlay.
+    tenant.text(&format!("container run --cluster web --name site -p 80 --replicas 2 {BUSYBOX} {SERVER}"));
+    for change in ["exec db touch /data/kept", "update db -e A=1"] {
+        tenant.text(&format!("container {change}"));
+        tenant.text("container exec db cp /data/kept /bin/busybox /etc");
+        for replica in [1, 2] {
+            let fetch = format!("container exec --replica {replica} site sh -c 'wget -qO- http://db/busybox | cmp - /bin/busybox'");
+            wait_until("the name leads to the server", || tenant.piped(&fetch, Vec::new()).0 == Some(0));
+        }
+    }
+    check_problems(&tenant);
 }

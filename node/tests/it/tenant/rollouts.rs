@@ -95,7 +95,10 @@ fn an_update_keeps_all_volumes_and_a_refused_one_stops_nothing() {
         let before = inspect(&shown).remove(0);
         tenant.fails("container update db --cpus 1024", 1, "CPUs");
         assert_eq!(inspect(&shown)[0]["State"]["StartedAt"], before["State"]["StartedAt"]);
+        tenant.text("container pause db");
         tenant.text("container update db --remove cpus -u 0:7 --entrypoint env");
+        assert_eq!(inspect(&shown)[0]["State"]["Paused"], true);
+        tenant.text("container unpause db");
         assert_eq!(tenant.text("container exec db sh -c 'cat /declared/a /own/a /named/a && id -g'"), "7\n");
         assert_eq!(inspect(&shown)[0]["Path"], "env");
         tenant.text("container update db --no-wait --health-cmd false --health-start-period 1h");

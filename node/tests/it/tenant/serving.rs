@@ -142,6 +142,10 @@ fn a_web_server_from_a_private_registry_outlasts_its_crash_and_its_owner() {
     // The engine has the image now, which must not make the login optional.
     tenant.fails(&run("cached", "wrong"), 1, "authentication required (HTTP 400)");
 
+    tenant.fails(&format!("container update server --force --registry-user {USER} --registry-password-file password"), 1, "authentication");
+    fs::write(tenant.directory.path().join("password"), PASSWORD).unwrap();
+    tenant.text(&format!("container update server --registry-user {USER} --registry-password-file password"));
+
     let name = format!("jeroboam-{}", shown["uuid"].as_str().unwrap());
     docker(&["exec", "-d", &name, "touch", "/tmp/crash"]);
     wait_until("the container is restarted", || docker(&["inspect", "-f", "{{.RestartCount}}", &name]) == "1\n" && answers(&address));
@@ -291,6 +295,7 @@ fn replicas_and_sessions_on_real_nodes_of_a_swarm() {
     };
     tenant.fails(&run("wrong"), 1, "authentication required (HTTP 400)");
     tenant.text(&run(PASSWORD));
+    tenant.text(&format!("container update {PASSWORD} -e A=1"));
     let all = addresses(&tenant.until(PASSWORD, |shown| shown["running_replicas"] == 2));
     wait_until("both replicas answer", || all.iter().all(|address| answers(address)));
 }

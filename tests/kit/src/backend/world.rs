@@ -141,6 +141,7 @@ impl World {
             }
             "info" => looked(self.info()),
             "network.list" => looked(self.list_networks(label().as_deref())),
+            "network.create" if body["Driver"] == "overlay" => self.swarm.create_network(body),
             "network.create" => self.make_network(body),
             "network.remove" => self.remove_network(key),
             "container.list" => looked(self.list_containers(label().as_deref())),

@@ -4,12 +4,12 @@
 //! (with status 500, like the real manager). A service has one task per replica; tasks start and stop after a short delay and are replaced
 //! when their spec changes. Exited tasks are not restarted, as the product requests.
 //!
-//! Not implemented: global services, jobs, other restart policies, networks, secrets, logs, and loss of the manager.
+//! Not implemented: global services, jobs, other restart policies, secrets, logs, and loss of the manager.
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -49,6 +49,7 @@ pub struct Swarm {
     /// The nodes, and whether each is healthy. The first is the manager.
     pub nodes: BTreeMap<String, bool>,
     services: BTreeMap<String, Service>,
+    networks: BTreeSet<String>,
     next: u64,
     pace: Pace,
 }
@@ -57,7 +58,7 @@ impl Default for Swarm {
     /// Starts with two machines.
     fn default() -> Self {
         let nodes = [("machine-1".to_owned(), true), ("machine-2".to_owned(), true)].into();
-        Self { nodes, services: BTreeMap::new(), next: 0, pace: Pace::default() }
+        Self { nodes, services: BTreeMap::new(), networks: BTreeSet::new(), next: 0, pace: Pace::default() }
     }
 }
 
@@ -107,6 +108,14 @@ impl Swarm {
             },
             _ => looked(self.shown_nodes()),
         }
+    }
+
+    pub(super) fn create_network(&mut self, spec: &Value) -> (Answer, Effect) {
+        let name = text(spec, "/Name").to_owned();
+        if !self.networks.insert(name.clone()) {
+            return nothing(409, &format!("network with name {name} already exists"));
+        }
+        done(201, json!({"Id": name, "Warning": ""}), Outcome::Made, name)
     }
 
     fn find(&self, key: &str) -> Option<String> {

@@ -1,0 +1,152 @@
+//! Explains a service's ended tasks: crash loops, kills for memory and failed health checks.
+//!
+//! A swarm restarts a replica as a new task, and knows only the old one's exit status. The cause is known to the engine of its node.
+
+use std::{sync::Arc, time::Duration};
+
+use bollard::models::{Task, TaskState as State};
+use drivers_core::{Error, ObservedContainer};
+use jiff::Timestamp;
+use model::container::{ContainerStatus, serving::ContainerHealth};
+
+use super::{
+    nodes,
+    observe::{ObservedService, state},
+    spec,
+};
+use crate::docker::{CallError, Client, DockerConnector, observe, replicas};
+
+/// By default, a swarm remembers five tasks of a replica.
+const REMEMBERED_RESTARTS: i64 = 4;
+/// A node that does not respond must not fail the poll.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The most nodes' containers that one poll inspects.
+const MAX_INSPECTIONS: usize = 16;
+const KILLED: i64 = 137;
+
+fn exit_code(task: &Task) -> Option<i64> {
+    let has_exited = matches!(state(task), Some(State::COMPLETE | State::FAILED));
+    task.status.as_ref()?.container_status.as_ref()?.exit_code.filter(|_| has_exited)
+}
+
+/// A replica that the swarm has restarted.
+struct Restarted<'a> {
+    count: i64,
+    ended: &'a Task,
+    newest: &'a Task,
+}
+
+impl<'a> Restarted<'a> {
+    fn of(history: &'a [Task]) -> Option<Self> {
+        let (newest, older) = history.split_last().filter(|(newest, _)| state(newest).is_some_and(|state| state <= State::RUNNING))?;
+        let exits = || older.iter().filter(|task| exit_code(task).is_some());
+        Some(Self { count: exits().count().try_into().ok()?, ended: exits().next_back()?, newest })
+    }
+
+    fn is_up(&self) -> bool {
+        state(self.newest) == Some(State::RUNNING)
+    }
+
+    fn is_looping(&self, now: Option<Timestamp>) -> bool {
+        let started = self.newest.status.as_ref().and_then(|status| status.timestamp.as_deref()).filter(|_| self.is_up());
+        state(self.newest) < Some(State::STARTING) || replicas::is_looping(self.count, started, now)
+    }
+
+    fn summary(&self) -> String {
+        if self.count < REMEMBERED_RESTARTS {
+            observe::restart_count(self.count)
+        } else {
+            format!("at least {REMEMBERED_RESTARTS} restarts")
+        }
+    }
+}
+
+fn restarted(service: &ObservedService) -> impl Iterator<Item = Restarted<'_>> {
+    service.histories.iter().filter(|_| service.replicas() > 0).filter_map(|history| Restarted::of(history))
+}
+
+/// Shows restarts as a single engine does. Returns the task whose end is the container's problem.
+fn count_restarts<'a>(service: &'a ObservedService, container: &mut ObservedContainer, now: Option<Timestamp>) -> Option<&'a Task> {
+    let (looping, steady): (Vec<_>, Vec<_>) = restarted(service).partition(|replica| replica.is_looping(now));
+    let worst = looping.iter().max_by_key(|replica| replica.count).filter(|_| container.status != ContainerStatus::Error);
+    let (Some(worst), Some(serving)) = (worst, &mut container.serving) else {
+        container.reason = container.reason.take().or_else(|| steady.iter().max_by_key(|replica| replica.count).map(Restarted::summary));
+        return service
+            .task
+            .as_ref()
+            .filter(|task| service.replicas() > 0 && service.state_of(task).is_some() && exit_code(task).is_some());
+    };
+    serving.running = serving.running.saturating_sub(looping.iter().filter(|replica| replica.is_up()).count().try_into().ok()?);
+    serving.health = serving.health.filter(|_| serving.running > 0).map(|_| ContainerHealth::Unhealthy.into());
+    let reason = format!("{}; restarting after exit status {}", worst.summary(), exit_code(worst.ended)?);
+    container.reason =
+        Some(if service.count() > 1 { replicas::shortfall(serving.running, service.count(), Some(&reason)) } else { reason });
+    (container.status, container.exit_code) = (ContainerStatus::Running, None);
+    Some(worst.ended)
+}
+
+/// Asks the task's node why it was killed. `None` if it was not, or if the node cannot tell.
+pub(super) async fn kill_reason(manager: &Arc<Client>, clients: &DockerConnector, task: &Task) -> Option<String> {
+    let inspect = async {
+        let (client, id) = nodes::container_of(manager, clients, task).await?;
+        Ok::<_, Error>(observe::kill_reason(&client.docker()?.inspect_container(&id, None).await.map_err(CallError::from)?))
+    };
+    tokio::time::timeout(NODE_TIMEOUT, Box::pin(inspect)).await.ok()?.ok()?
+}
+
+/// Returns the containers, with their restarts and the causes of their exits.
+pub(super) async fn explain(
+    manager: &Arc<Client>,
+    clients: &DockerConnector,
+    mut all: Vec<(ObservedService, ObservedContainer)>,
+) -> Result<Vec<ObservedContainer>, Error> {
+    let has_restarts = all.iter().any(|(service, _)| restarted(service).next().is_some());
+    let (now, mut inspections) = (if has_restarts { manager.now().await? } else { None }, Vec::new());
+    for (service, container) in &mut all {
+        let is_checked = service.service.spec.as_ref().and_then(spec::health_check).is_some();
+        let Some(task) = count_restarts(service, container, now).filter(|task| is_checked || exit_code(task) == Some(KILLED)) else {
+            continue;
+        };
+        inspections.push(async move {
+            let cause = kill_reason(manager, clients, task).await;
+            container.reason = container.reason.take().into_iter().chain(cause).reduce(|reason, cause| format!("{reason}; {cause}"));
+        });
+    }
+    inspections.truncate(MAX_INSPECTIONS);
+    futures::future::join_all(inspections).await;
+    Ok(all.into_iter().map(|(_, container)| container).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use drivers_core::mark;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_crash_loop_is_restarting_in_each_of_its_phases() {
+        let id = "00000000-0000-0000-0000-000000000001";
+        let labels = json!({mark::CONTAINER: id, mark::CLUSTER: id, mark::REPLICAS: "1"});
+        let service = json!({"ID": "s", "Spec": {"Labels": labels, "Mode": {"Replicated": {"Replicas": 1}}}});
+        for (states, uptime, expected) in [
+            ("failed", 0, "Stopped 0 ended with exit status 3"),
+            ("failed ready", 0, "Running 0 1 restart; restarting after exit status 3"),
+            ("failed running", 0, "Running 1 1 restart"),
+            ("failed failed starting", 60, "Running 0 2 restarts; restarting after exit status 3"),
+            ("failed failed running", 9, "Running 0 2 restarts; restarting after exit status 3"),
+            ("failed failed failed failed running", 10, "Running 1 at least 4 restarts"),
+            ("failed failed complete", 0, "Stopped 0 the process has exited"),
+            ("shutdown shutdown running", 0, "Running 1 "),
+        ] {
+            let tasks = Vec::from_iter(states.split(' ').enumerate().map(|(index, state)| {
+                let status = json!({"State": state, "Timestamp": "1970-01-01T00:00:00Z", "ContainerStatus": {"ExitCode": 3}});
+                serde_json::from_value(json!({"ServiceID": "s", "Version": {"Index": index}, "Status": status})).unwrap()
+            }));
+            let service = ObservedService::of(serde_json::from_value(service.clone()).unwrap(), &tasks);
+            let mut shown = service.container().unwrap();
+            count_restarts(&service, &mut shown, Timestamp::from_second(uptime).ok());
+            assert_eq!(format!("{:?} {} {}", shown.status, shown.serving.unwrap().running, shown.reason.unwrap_or_default()), expected);
+        }
+    }
+}
