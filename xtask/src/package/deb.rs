@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use super::{Build, install};
+use super::{Build, XTERM_LICENSE, install};
 use crate::files::{self, variable};
 
 const FILES: [(&str, &str, u32); 6] = [
@@ -28,7 +28,8 @@ pub(super) fn build(Build { binary, version, commit, time }: &Build, output: &st
         install(from, &format!("{root}/{to}"), mode)?;
     }
     files::write(&format!("{root}/DEBIAN/conffiles"), "/etc/jeroboam/jeroboam.toml\n")?;
-    files::write(&format!("{root}/usr/share/doc/jeroboam/copyright"), COPYRIGHT)?;
+    let copyright = format!("{COPYRIGHT}\nThe web console includes xterm.js, under the MIT license:\n\n{}", files::read(XTERM_LICENSE)?);
+    files::write(&format!("{root}/usr/share/doc/jeroboam/copyright"), copyright)?;
     cmd!("{binary} man {root}/usr/share/man/man1").quietly()?;
     cmd!("gzip -9nr {root}/usr/share/man/man1").quietly()?;
     for (shell, path) in COMPLETIONS {

@@ -10,6 +10,9 @@ use crate::{
     files::{self, target, variable},
 };
 
+/// The binary embeds xterm.js, whose license must accompany each copy.
+const XTERM_LICENSE: &str = "api/src/console/vendor/xterm-LICENSE.txt";
+
 /// A binary, and the facts about it that packages record.
 pub(crate) struct Build {
     binary: String,

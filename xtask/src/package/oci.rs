@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::{Build, install};
+use super::{Build, XTERM_LICENSE, install};
 use crate::{
     files,
     install::{architecture, sha256},
@@ -27,6 +27,7 @@ pub(crate) fn build(Build { binary, version, commit, time }: &Build, output: &st
         files::write(&format!("{root}/var/lib/dpkg/status.d/{package}"), cmd!("dpkg-query --status {package}").read_verbosely()?)?;
     }
     install("LICENSE", &format!("{root}/usr/share/doc/jeroboam/LICENSE"), 0o644)?;
+    install(XTERM_LICENSE, &format!("{root}/usr/share/doc/jeroboam/xterm-LICENSE.txt"), 0o644)?;
     files::write(&format!("{root}/etc/passwd"), format!("jeroboam:x:{USER}:{USER}::/var/lib/jeroboam:/sbin/nologin\n"))?;
     files::write(&format!("{root}/etc/group"), format!("jeroboam:x:{USER}:\n"))?;
     files::write(&format!("{root}/etc/nsswitch.conf"), "hosts: files dns\n")?;
@@ -38,7 +39,8 @@ pub(crate) fn build(Build { binary, version, commit, time }: &Build, output: &st
         tar(&root, time, USER, &["-rf", &layer, &format!(".{volume}")])?;
     }
     let label = |name: &str, value: &str| (format!("org.opencontainers.image.{name}"), json!(value));
-    let labels = [label("title", "jeroboam"), label("licenses", "Apache-2.0"), label("version", version), label("revision", commit)];
+    let labels =
+        [label("title", "jeroboam"), label("licenses", "Apache-2.0 AND MIT"), label("version", version), label("revision", commit)];
     let config = json!({
         "User": format!("{USER}:{USER}"), "Env": ["PATH=/usr/bin"], "Entrypoint": ["jeroboam"], "Cmd": ["server"],
         "ExposedPorts": {"9511/tcp": {}, "9512/tcp": {}}, "Volumes": {VOLUMES[0]: {}, VOLUMES[1]: {}}, "Labels": Value::from_iter(labels),
