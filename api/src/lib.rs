@@ -50,4 +50,4 @@ pub use resource::cluster::NODES_MAX;
 pub use resource::operation::held;
 pub use rest::guard::{Activity, Framing, Peer, Rate, cors::is_origin, grouped};
 pub use router::{router, routes, service};
-pub use settings::{DefaultQuotas, Drivers, Limits, Settings};
+pub use settings::{DefaultQuotas, Development, Drivers, Limits, Settings};

@@ -15,6 +15,13 @@ pub(crate) const CA_LIFETIME: Duration = Duration::from_secs(5 * 365 * 24 * 3600
 /// Default limits by resource. A resource without an entry is unlimited. Clusters have [`Settings::default_quota`] instead.
 pub type DefaultQuotas = BTreeMap<Resource, u32>;
 
+/// A development server. Its user waits at a terminal, so it refuses requests that other members accept and retry.
+#[async_trait::async_trait]
+pub trait Development: std::fmt::Debug + Send + Sync {
+    /// Fails with a message for the user if the backend of this driver is known to be down.
+    async fn check_backend(&self, driver: &str) -> Result<(), String>;
+}
+
 /// Restricts and selects the drivers of new clusters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Drivers {
@@ -73,6 +80,8 @@ pub struct Settings {
     pub credential_lifetime: Duration,
     /// Whether there is a store for snapshots. Default: no.
     pub snapshots: bool,
+    /// Set only for a development server.
+    pub development: Option<Arc<dyn Development>>,
     /// The network drivers that templates may name, by COE. A COE without an entry may use all that it supports.
     pub network_drivers: BTreeMap<String, Vec<String>>,
     /// Whether `/v1/mservices` merges all members into one row, for tools that expect a single conductor. Default: one row per member.
@@ -133,6 +142,7 @@ impl Default for Settings {
             certificate_lifetime: CA_LIFETIME,
             credential_lifetime: Duration::from_secs(3600),
             snapshots: false,
+            development: None,
             network_drivers: BTreeMap::new(),
             one_service: false,
             console: true,

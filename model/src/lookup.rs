@@ -6,8 +6,11 @@ use uuid::Uuid;
 
 use crate::{
     outcome::{Class, Refusal},
-    record::text_serial_key,
+    record::{Record, text_serial_key},
 };
+
+/// The most IDs in the refusal of an ambiguous name. A search reads one more match, to tell whether those are all.
+pub(crate) const LISTED: usize = 10;
 
 /// The result of a lookup.
 #[derive(Clone, Debug, PartialEq)]
@@ -16,18 +19,21 @@ pub enum Found<T> {
     One(T),
     /// No match that is visible to the caller.
     Missing,
-    /// Several visible objects have the name.
-    Several,
+    /// Several visible objects have the name. These are the IDs of the first.
+    Several(Vec<String>),
+}
+
+impl<R: Record> Found<R> {
+    /// Converts the result of a search among records whose key is their ID.
+    pub(crate) fn of(found: Vec<R>) -> Self {
+        Self::among(found, |record| Some(Uuid::from_slice(&record.key()).ok()?.to_string()))
+    }
 }
 
 impl<T> Found<T> {
-    /// Converts the result of a search that stops after two matches.
-    pub(crate) fn of(mut found: Vec<T>) -> Self {
-        match (found.pop(), found.is_empty()) {
-            (None, _) => Self::Missing,
-            (Some(record), true) => Self::One(record),
-            (Some(_), false) => Self::Several,
-        }
+    /// Converts the matches of a search.
+    pub fn among(mut found: Vec<T>, id: impl Fn(&T) -> Option<String>) -> Self {
+        if found.len() > 1 { Self::Several(found.iter().filter_map(id).take(LISTED + 1).collect()) } else { found.pop().into() }
     }
 
     /// Returns the single match, or a refusal that names the kind (`noun`) and the requested ID or name (`ident`).
@@ -35,11 +41,12 @@ impl<T> Found<T> {
         match self {
             Self::One(record) => Ok(record),
             Self::Missing => Err(Refusal::new(Class::Missing, &format!("{noun}-missing"), format!("{noun} {ident} could not be found"))),
-            Self::Several => Err(Refusal::new(
-                Class::Conflict,
-                &format!("{noun}-ambiguous"),
-                format!("more than one {noun} is named {ident}; use the UUID"),
-            )),
+            Self::Several(mut ids) => {
+                let (colon, more) = (if ids.is_empty() { "" } else { ": " }, if ids.len() > LISTED { " and more" } else { "" });
+                ids.truncate(LISTED);
+                let message = format!("more than one {noun} is named {ident}; use the UUID{colon}{}{more}", ids.join(", "));
+                Err(Refusal::new(Class::Conflict, &format!("{noun}-ambiguous"), message))
+            }
         }
     }
 
@@ -47,7 +54,7 @@ impl<T> Found<T> {
     pub fn one(self) -> Option<T> {
         match self {
             Self::One(record) => Some(record),
-            Self::Missing | Self::Several => None,
+            Self::Missing | Self::Several(_) => None,
         }
     }
 }

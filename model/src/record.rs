@@ -354,12 +354,12 @@ pub fn collect<'k, R: Record>(view: &(impl View + ?Sized), keys: impl Iterator<I
     found.collect()
 }
 
-/// Returns the records with this name that match `wanted`: at most two, which is all that a lookup needs.
+/// Returns the first [`few`] records with this name that match `wanted`.
 pub fn named<R: Record>(view: &(impl View + ?Sized), index: Index, name: &str, wanted: impl Fn(&R) -> bool) -> Result<Vec<R>, Fault> {
     few(view, index, &text_key(name), wanted)
 }
 
-/// Returns at most two records with this name that are in the scope and match `wanted`. Other projects' records cost a project nothing.
+/// Returns a [`few`] records with this name that are in the scope and match `wanted`. Other projects' records cost a project nothing.
 pub fn named_in<R: Record>(
     view: &(impl View + ?Sized),
     scope: Scope<'_>,
@@ -373,7 +373,7 @@ pub fn named_in<R: Record>(
     }
 }
 
-/// Returns at most two records of `index` under `sort` that match `wanted`.
+/// Returns the first records of `index` under `sort` that match `wanted`: as many as a lookup needs.
 pub fn few<R: Record>(view: &(impl View + ?Sized), index: Index, sort: &[u8], wanted: impl Fn(&R) -> bool) -> Result<Vec<R>, Fault> {
     let mut found = Vec::new();
     let mut fault = None;
@@ -384,7 +384,7 @@ pub fn few<R: Record>(view: &(impl View + ?Sized), index: Index, sort: &[u8], wa
             Ok(_) => {}
             Err(error) => fault = Some(error),
         }
-        if found.len() < 2 && fault.is_none() { Visit::Continue } else { Visit::Stop }
+        if found.len() <= crate::lookup::LISTED && fault.is_none() { Visit::Continue } else { Visit::Stop }
     })?;
     fault.map_or(Ok(found), Err)
 }

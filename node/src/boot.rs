@@ -243,6 +243,7 @@ fn api_settings(config: &Config) -> api::Settings {
         certificate_lifetime: config.api.certificate_lifetime,
         credential_lifetime: config.api.credential_lifetime,
         snapshots: config.drivers.openstack.as_ref().is_some_and(|settings| settings.snapshots.is_some()),
+        development: config.cluster.is_development.then(|| Arc::new(crate::dev::Docker(config.drivers.local.clone())) as _),
         network_drivers: config.api.network_drivers.clone(),
         one_service: config.api.one_service,
         console: config.api.console,

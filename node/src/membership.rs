@@ -79,7 +79,7 @@ pub(crate) async fn start(config: &Config, platform: &Platform) -> Result<Starte
 
 /// Returns whether nothing but a peer's call would stop a second bootstrap after a disk loss.
 pub(crate) fn is_unprotected(config: &Config) -> bool {
-    config.cluster.bootstrap && config.cluster.keep_record && !Records::of(config).are_writable()
+    config.cluster.bootstrap && !config.cluster.is_development && !Records::of(config).are_writable()
 }
 
 async fn start_with_discovery(
@@ -123,7 +123,7 @@ async fn start_raft(config: &Config, mut boot: Boot, mode: StartMode) -> Result<
     plan::require_recorded_membership(config, &boot.store)?;
     let join = Join::begin(config, &boot.store, &mode)?;
     let (group, number) = (boot.store.identity().cluster, MemberId(boot.store.identity().member));
-    let keeper = RecordKeeper::new(config.cluster.keep_record.then(|| Records::of(config)), group, number);
+    let keeper = RecordKeeper::new((!config.cluster.is_development).then(|| Records::of(config)), group, number);
     boot.platform.network = keeper.guard(boot.platform.network.clone());
     if let StartMode::Join(token) = &mode {
         keeper.write(Some(token.contacts.iter().map(|(member, address)| (member.0, address.clone())).collect()), 0).await;

@@ -1,7 +1,7 @@
 //! [`Call`], the argument of every handler: an authenticated request, with methods to authorize, read and write for its caller.
 
 use std::sync::{
-    Arc, OnceLock,
+    Arc, Mutex, OnceLock, PoisonError,
     atomic::{AtomicU64, Ordering},
 };
 
@@ -43,13 +43,17 @@ pub(crate) type Params = Vec<String>;
 /// a request can lose to. The request's deadline may end it earlier.
 const ATTEMPTS: usize = 200;
 
-/// The log index and age of the state that a response reflects, recorded for its headers, and the operation that it started.
+/// The text of all warnings in a response. Proxies allow as little as 4 kB for its headers.
+const WARNING_BYTES: usize = 2000;
+
+/// The log index and age of the state that a response reflects and its warnings, for its headers, and the operation that it started.
 #[derive(Debug, Default)]
 pub(crate) struct ReadStamp {
     index: AtomicU64,
     /// Milliseconds plus one; 0 if not set.
     age: AtomicU64,
     operation: OnceLock<Uuid>,
+    warnings: Mutex<Vec<String>>,
 }
 
 impl ReadStamp {
@@ -61,6 +65,9 @@ impl ReadStamp {
     }
     pub(crate) fn operation(&self) -> Option<Uuid> {
         self.operation.get().copied()
+    }
+    pub(crate) fn take_warnings(&self) -> Vec<String> {
+        std::mem::take(&mut self.warnings.lock().unwrap_or_else(PoisonError::into_inner))
     }
     fn note(&self, index: u64) {
         self.index.store(index, Ordering::Relaxed);
@@ -119,6 +126,24 @@ impl Call<'_> {
     /// Checks `rule` on a cluster.
     pub(crate) fn allow_cluster(&self, rule: &str, cluster: &Cluster) -> Result<(), Error> {
         self.allow_to(rule, (&cluster.project_id, &cluster.user_id), cluster.id.uuid(), &cluster.wanted.name)
+    }
+
+    /// Adds a header `Jeroboam-Warning` to the response, if that is a success.
+    pub(crate) fn warn(&self, text: &str) {
+        let mut ascii = String::new();
+        for char in text.chars().take(WARNING_BYTES + 1) {
+            if matches!(char, ' '..='~') { ascii.push(char) } else { ascii.extend(char.escape_default()) }
+        }
+        let mut warnings = self.seen.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+        let room = WARNING_BYTES.saturating_sub(warnings.iter().map(String::len).sum());
+        // A write that is computed again warns again.
+        if room < 3 || warnings.contains(&ascii) {
+            return;
+        }
+        if ascii.len() > room {
+            ascii.replace_range(room - 3.., "...");
+        }
+        warnings.push(ascii);
     }
 
     pub(crate) fn requester(&self) -> Requester<'_> {
@@ -234,6 +259,9 @@ impl Call<'_> {
     }
 
     async fn read_as(&self, consistency: Consistency) -> Result<Reading, Error> {
+        if let Some(assumed) = &self.options.assumed {
+            return Ok(assumed.reading.clone());
+        }
         let span = Span::child(Kind::Internal, || "raft.read".to_owned());
         let reading = self.app.handle.read(consistency, self.deadline).await;
         span.end_with(&reading);

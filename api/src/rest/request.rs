@@ -43,6 +43,7 @@ const LARGE_REQUEST: usize = 1 << 20;
 
 const INDEX: HeaderName = HeaderName::from_static("jeroboam-index");
 const AGE: HeaderName = HeaderName::from_static("jeroboam-age-ms");
+const WARNING: HeaderName = HeaderName::from_static("jeroboam-warning");
 
 /// The version headers to put on the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,7 +131,11 @@ async fn finish(app: &Shared, parts: &Parts, response: &mut Response<Body>, id: 
         0 => app.handle.read(raft::Consistency::Stale, Instant::now()).await.map_or(0, |reading| reading.index),
         index => index,
     };
+    let warnings = if response.status().is_success() { seen.take_warnings() } else { Vec::new() };
     let headers = response.headers_mut();
+    for warning in warnings.into_iter().filter_map(|text| HeaderValue::try_from(text).ok()) {
+        headers.append(WARNING, warning);
+    }
     headers.insert(INDEX, HeaderValue::from(index));
     if let Some(age) = seen.age_ms() {
         headers.insert(AGE, HeaderValue::from(age));

@@ -5,7 +5,11 @@
 mod request;
 mod stream;
 
-use std::{cell::Cell, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    time::Duration,
+};
 
 use http::{HeaderName, HeaderValue, Method, StatusCode, header::RETRY_AFTER};
 use openstack_client::{BodyStream, HttpResponse, Limits, Profile, Session, Target};
@@ -24,6 +28,8 @@ pub const OPTION_TYPES: [&str; 3] = ["container-infrastructure-management", "con
 
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
+/// The header that names the cause of a refusal before any effect.
+const NO_EFFECT: &str = "jeroboam-error";
 const MAX_PAGES: usize = 10_000;
 /// A page ends after 8 MiB, with the object that crosses that size.
 const MAX_RESPONSE: usize = 32 << 20;
@@ -47,6 +53,8 @@ pub struct Api {
     current: Cell<usize>,
     /// The time for which a failing request is repeated.
     patience: Duration,
+    /// The printed warnings, which a write would repeat after its dry run.
+    warned: RefCell<BTreeSet<String>>,
     runtime: Runtime,
 }
 
@@ -59,7 +67,7 @@ impl Api {
             [] => vec![session()?],
             _ => endpoints.iter().map(|url| Ok(session()?.with_endpoint(Some(url)))).collect::<Result<_, Error>>()?,
         };
-        Ok(Self { sessions, current: Cell::new(0), patience, runtime: cloud_runtime(profile)? })
+        Ok(Self { sessions, current: Cell::new(0), patience, warned: RefCell::default(), runtime: cloud_runtime(profile)? })
     }
 
     /// Creates a client that sends a static token.
@@ -81,9 +89,17 @@ impl Api {
 
     /// Sends a request whose response lasts, and returns its body. Only the request is repeated, not a body that breaks off.
     pub async fn open(&self, request: &Request) -> Result<BodyStream, Error> {
-        let (response, body) = self.repeat(&Request { is_streamed: true, ..request.clone() }).await?;
+        self.try_open(request, false).await?.map_err(Error::Refused)
+    }
+
+    /// Like [`Self::open`]. With `has_fallback`, the inner error says why the member offers no such stream now.
+    pub(crate) async fn try_open(&self, request: &Request, has_fallback: bool) -> Result<Result<BodyStream, String>, Error> {
+        let (response, body) = self.repeat(&Request { is_streamed: true, has_fallback, ..request.clone() }).await?;
+        if let Some(reason) = lacks_stream(&response).filter(|_| has_fallback) {
+            return Ok(Err(reason.to_owned()));
+        }
         parse(&response)?;
-        body.ok_or_else(|| invalid_response("the body is missing"))
+        body.map(Ok).ok_or_else(|| invalid_response("the body is missing"))
     }
 
     /// Runs a future on the client's runtime.
@@ -110,21 +126,6 @@ impl Api {
         Err(invalid_response(&format!("the list has over {MAX_PAGES} pages")))
     }
 
-    /// Returns the project of the login.
-    pub(crate) fn project_id(&self) -> Result<String, Error> {
-        let id = match self.block_on(self.sessions[self.current.get()].granted()) {
-            Ok(granted) => granted.token.project.as_ref().map(|project| project.id.clone()),
-            // Only a member knows a static token, and no route below /v1 describes the caller.
-            Err(openstack_client::Error::Settings(_)) => {
-                let session = self.send_unless(&Request::raw(Method::GET, "/../console/session".to_owned()), &[StatusCode::NOT_FOUND])?;
-                session.and_then(|session| session.body["project_id"].as_str().map(str::to_owned))
-            }
-            Err(error) => return Err(convert(error)),
-        };
-        let unknown = "the login's project is unknown; log in to a project with Keystone, or have the operator enable the console";
-        id.filter(|id| !id.is_empty()).ok_or_else(|| Error::Usage(unknown.to_owned()))
-    }
-
     pub(crate) fn sleep(&self, duration: Duration) {
         self.runtime.block_on(async { tokio::time::sleep(duration).await });
     }
@@ -133,9 +134,14 @@ impl Api {
         let (mut first_failure, mut backoff, mut is_in_doubt) = (None, FIRST_BACKOFF, false);
         loop {
             let (problem, wait) = match self.attempt(request).await {
-                Ok(exchange) if !is_transient(&exchange.0) => return Ok(exchange),
+                Ok(exchange) if !is_transient(&exchange.0) || (request.has_fallback && lacks_stream(&exchange.0).is_some()) => {
+                    if request.prints_warnings {
+                        self.print_warnings(&exchange.0);
+                    }
+                    return Ok(exchange);
+                }
                 Ok((response, _)) => {
-                    is_in_doubt |= response.status != StatusCode::TOO_MANY_REQUESTS;
+                    is_in_doubt |= response.status != StatusCode::TOO_MANY_REQUESTS && !response.headers.contains_key(NO_EFFECT);
                     (describe(&response), retry_after(&response).unwrap_or(backoff))
                 }
                 Err(error @ openstack_client::Error::Credentials(_)) => return Err(convert(error)),
@@ -157,6 +163,14 @@ impl Api {
             self.current.set((self.current.get() + 1) % self.sessions.len());
             tokio::time::sleep(wait).await;
             backoff = MAX_BACKOFF.min(2 * backoff);
+        }
+    }
+
+    fn print_warnings(&self, response: &HttpResponse) {
+        for warning in response.headers.get_all("jeroboam-warning").iter().filter_map(|value| value.to_str().ok()) {
+            if self.warned.borrow_mut().insert(warning.to_owned()) {
+                eprintln!("jeroboam: warning: {}", printable(warning));
+            }
         }
     }
 
@@ -194,6 +208,17 @@ fn is_transient(response: &HttpResponse) -> bool {
         // A load balancer's means that its member died. A member's is the result of the request.
         StatusCode::BAD_GATEWAY => !response.headers.contains_key("x-openstack-request-id"),
         _ => false,
+    }
+}
+
+/// Returns why the member has refused a stream, if it could serve a plain request.
+fn lacks_stream(response: &HttpResponse) -> Option<&'static str> {
+    // Only the errors of routing have an empty code.
+    let is_unrouted = || serde_json::from_slice::<Value>(&response.body).is_ok_and(|body| body["errors"][0]["code"] == "");
+    match response.headers.get(NO_EFFECT).map(HeaderValue::as_bytes) {
+        Some(b"upgrade-not-finalized") => Some("the operator has not finalized an upgrade"),
+        Some(b"too-many-streams") => Some("the member has too many open streams"),
+        _ => is_unrouted().then_some("the member runs an older release"),
     }
 }
 
@@ -238,6 +263,17 @@ pub(crate) fn printable(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn codes_tell_a_missing_stream_from_other_refusals() {
+        for (tag, code, expected) in
+            [("upgrade-not-finalized", "client", true), ("owner-unavailable", "server", false), ("", "", true), ("", "client", false)]
+        {
+            let headers = [(HeaderName::from_static(NO_EFFECT), HeaderValue::from_static(tag))].into_iter().collect();
+            let body = serde_json::json!({"errors": [{"code": code}]}).to_string().into();
+            assert_eq!(lacks_stream(&HttpResponse { status: StatusCode::NOT_FOUND, headers, body }).is_some(), expected, "{tag} {code}");
+        }
+    }
 
     #[test]
     fn only_a_response_that_could_change_is_retried() {

@@ -25,15 +25,29 @@ pub struct Request {
     pub(super) id: Uuid,
     pub(super) timeout: Duration,
     pub(super) is_dry_run: bool,
+    /// Whether the warnings of the response are printed. Those of a lookup would be beside the point.
+    pub(super) prints_warnings: bool,
     /// Whether the response is read as it arrives. The timeout then ends with its head.
     pub(super) is_streamed: bool,
+    /// Whether the caller can do without a stream, and so does not wait for a free one.
+    pub(super) has_fallback: bool,
 }
 
 impl Request {
     /// Creates a request for a path that is already encoded.
     #[expect(clippy::disallowed_methods, reason = "no simulation runs the client")]
     pub(crate) fn raw(method: Method, path: String) -> Self {
-        Self { method, path, body: None, id: Uuid::new_v4(), timeout: TIMEOUT, is_dry_run: false, is_streamed: false }
+        Self {
+            prints_warnings: method != Method::GET,
+            method,
+            path,
+            body: None,
+            id: Uuid::new_v4(),
+            timeout: TIMEOUT,
+            is_dry_run: false,
+            is_streamed: false,
+            has_fallback: false,
+        }
     }
 
     /// Creates a request for a path of these segments. It fails for one that would select another route, even when encoded.
@@ -78,8 +92,23 @@ impl Request {
         Self { timeout, ..self }
     }
 
+    /// Marks a read whose result the user sees.
+    pub(crate) fn shown(&self) -> Self {
+        Self { prints_warnings: true, ..self.clone() }
+    }
+
+    /// Takes the idempotency key of `other`, so that at most one of the two has an effect.
+    pub(crate) fn instead_of(self, other: &Self) -> Self {
+        Self { id: other.id, ..self }
+    }
+
     pub(crate) fn dry_run(self) -> Self {
         Self { is_dry_run: true, ..self }
+    }
+
+    /// Returns the request as a step of `POST /v1/dry-runs`.
+    pub(crate) fn to_step(&self) -> Value {
+        serde_json::json!({"method": self.method.as_str(), "path": self.path, "body": self.body})
     }
 
     /// Returns the `global_request_id` of the events that this request causes.

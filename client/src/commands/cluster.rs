@@ -15,7 +15,7 @@ use super::{
     fields::{self, Pair, Patch, parse_pair},
     operation::Operation,
     progress::Progress,
-    render,
+    render::{self, Width},
     snapshot::Snapshot,
     warnings,
 };
@@ -35,6 +35,8 @@ pub(crate) enum Cluster {
         /// Only those with this status; a leading * matches any text, as in '*_FAILED'
         #[arg(long)]
         status: Option<String>,
+        #[command(flatten)]
+        width: Width,
     },
     /// Show a cluster
     Show(Named),
@@ -231,22 +233,27 @@ impl Delete {
     }
 }
 
+fn list(client: &Client, name: Option<&str>, status: Option<&str>, width: &Width) -> Result<(), Error> {
+    let read = |path: &str| {
+        client.api.list(&Request::raw(Method::GET, path.to_owned()).query("name", name).query("status", status).shown(), CLUSTERS)
+    };
+    // Only the details have the project, and a policy may forbid them.
+    let rows = match (!client.output.json).then(|| read("/clusters/detail")) {
+        None | Some(Err(Error::Refused(_))) => read("/clusters"),
+        Some(result) => result,
+    }?;
+    if !width.is_wide() && rows.iter().any(|row| row["project_id"] != rows[0]["project_id"]) {
+        eprintln!("jeroboam: warning: these clusters belong to several projects; --wide shows them");
+    }
+    client.output.print(&rows, &width.list(&rows, &COLUMNS, "project_id"))
+}
+
 impl Cluster {
     pub(super) fn run(&self, client: &Client) -> Result<(), Error> {
         match self {
-            Self::List { name, status } => {
-                let list = |path: &str| {
-                    let request = Request::raw(Method::GET, path.to_owned()).query("name", name.as_ref()).query("status", status.as_ref());
-                    client.list(&request, CLUSTERS, &COLUMNS)
-                };
-                // Only the details have the project, and a policy may forbid them.
-                match (!client.output.json).then(|| list("/clusters/detail")) {
-                    None | Some(Err(Error::Refused(_))) => list("/clusters"),
-                    Some(result) => result,
-                }
-            }
+            Self::List { name, status, width } => list(client, name.as_deref(), status.as_deref(), width),
             Self::Show(Named { cluster }) => {
-                let cluster = client.api.send(&Request::get(&[CLUSTERS, cluster])?)?.body;
+                let cluster = client.api.send(&Request::get(&[CLUSTERS, cluster])?.shown())?.body;
                 client.output.print(&cluster, &render::object(&cluster))?;
                 // Scripts poll with --json, and should not read all events each time.
                 if !client.output.json {

@@ -29,11 +29,11 @@ impl Consent {
         }
         Err(Error::Refused("cancelled; nothing was changed".to_owned()))
     }
-}
 
-/// Warns if the collection has an object of this name, and on a terminal asks whether to create another.
-pub(super) fn unused_name(api: &Api, collection: &str, name: &str) -> Result<(), Error> {
-    if warn_if_used(api, collection, name) { Consent { yes: false }.ask("Create another?") } else { Ok(()) }
+    /// Warns if the collection has an object of this name, and asks whether to create another.
+    pub(super) fn ask_if_used(&self, api: &Api, collection: &str, name: &str) -> Result<(), Error> {
+        if warn_if_used(api, collection, name) { self.ask("Create another?") } else { Ok(()) }
+    }
 }
 
 /// Warns and returns true if the collection has an object of this name. After a failed lookup, the name counts as free.

@@ -127,9 +127,18 @@ impl Client {
         self.resolve(&Request::get(&["clusters", name])?)
     }
 
+    /// A container's user needs no right to show its cluster, and for an administrator other projects can make the name ambiguous.
+    /// The result then has only the given text.
+    fn cluster_of_container(&self, name: &str) -> Result<Resolved, Error> {
+        self.cluster_unless(name, &[StatusCode::FORBIDDEN, StatusCode::CONFLICT])
+    }
+
     /// A deleted cluster is known only by its UUID, and only from its events.
     fn cluster_or_deleted(&self, name: &str) -> Result<Resolved, Error> {
-        let allowed: &[_] = if uuid::Uuid::try_parse(name).is_ok() { &[StatusCode::NOT_FOUND] } else { &[] };
+        self.cluster_unless(name, if uuid::Uuid::try_parse(name).is_ok() { &[StatusCode::NOT_FOUND] } else { &[] })
+    }
+
+    fn cluster_unless(&self, name: &str, allowed: &[StatusCode]) -> Result<Resolved, Error> {
         match self.api.send_unless(&Request::get(&["clusters", name])?, allowed)? {
             Some(response) => Resolved::new(&response.body, response.index),
             None => Resolved::new(&serde_json::json!({"uuid": name}), 0),
@@ -138,13 +147,13 @@ impl Client {
 
     /// Prints the list under `key`, as a table of these fields.
     fn list(&self, request: &Request, key: &str, columns: &[&str]) -> Result<(), Error> {
-        let rows = self.api.list(request, key)?;
+        let rows = self.api.list(&request.shown(), key)?;
         self.output.print(&rows, &render::list(&rows, columns))
     }
 
     /// Prints all fields of the response.
     fn show(&self, request: &Request) -> Result<(), Error> {
-        let object = self.api.send(request)?.body;
+        let object = self.api.send(&request.shown())?.body;
         self.output.print(&object, &render::object(&object))
     }
 
@@ -152,13 +161,6 @@ impl Client {
     fn print_field(&self, request: &Request, field: &str) -> Result<(), Error> {
         let object = self.api.send(request)?.body;
         self.output.print(&object, object[field].as_str().ok_or_else(|| invalid_response(&format!("{field} is missing")))?)
-    }
-
-    /// Prints a command's output, and returns its exit status.
-    fn execute(&self, request: &Request) -> Result<u8, Error> {
-        let result = self.api.send(request)?.body;
-        self.output.print(&result, result["output"].as_str().ok_or_else(|| invalid_response("output is missing"))?)?;
-        exit_status(&result)
     }
 
     /// Sends a request whose response is the object, and says that it is now `state`.

@@ -1,5 +1,8 @@
 //! Formats the API's JSON for a terminal. All of its text is escaped, because public templates and shared projects hold others' names.
 
+use std::io::IsTerminal as _;
+
+use clap::Args;
 use comfy_table::Cell;
 use serde_json::Value;
 
@@ -7,6 +10,25 @@ use crate::{
     api::printable,
     table::{coloured, table, text},
 };
+
+#[derive(Debug, Args)]
+pub(crate) struct Width {
+    /// Print the table as on a terminal, with its further column
+    #[arg(long)]
+    wide: bool,
+}
+
+impl Width {
+    /// Scripts select columns by position, so theirs never change.
+    pub(super) fn is_wide(&self) -> bool {
+        self.wide || std::io::stdout().is_terminal()
+    }
+
+    /// Like [`list`], but only a wide table has the field `extra`.
+    pub(super) fn list(&self, rows: &[Value], fields: &[&str], extra: &str) -> String {
+        list(rows, &Vec::from_iter(fields.iter().copied().filter(|field| *field != extra || self.is_wide())))
+    }
+}
 
 /// Formats a value on one line.
 pub(super) fn inline(value: &Value) -> String {

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{
     Client,
-    confirm::{self, Consent},
+    confirm::Consent,
     fields::{self, Pair, Patch, parse_pair},
 };
 use crate::{Error, api::Request};
@@ -89,11 +89,7 @@ impl Template {
                     "labels": fields::dictionary(&super::labels::split(&new.label))?,
                 });
                 let body = fields::extend(body, &new.field)?;
-                if new.consent.yes {
-                    confirm::warn_if_used(&client.api, TEMPLATES, &new.name);
-                } else {
-                    confirm::unused_name(&client.api, TEMPLATES, &new.name)?;
-                }
+                new.consent.ask_if_used(&client.api, TEMPLATES, &new.name)?;
                 client.write(&Request::new(Method::POST, &[TEMPLATES])?.json(body), "template", "created")
             }
             Self::Update { template, patch } => {

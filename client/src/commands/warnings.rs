@@ -1,4 +1,4 @@
-//! Prints a cluster's warnings, such as that a label has no effect. The API has them only as events.
+//! Prints a cluster's warnings, such as that a label has no effect. These are events; `Api` prints those in headers.
 
 use serde_json::Value;
 

@@ -73,6 +73,10 @@ declare! {
     EXTRA_SECURITY_GROUPS = "extra_security_groups", Names(8), OpenStack, Workers, is_per_group: true, since: 18;
     /// The networks that may reach the nodes' SSH port. By default all may if the cluster has a key pair, and otherwise none.
     SSH_ALLOWED_CIDRS = "ssh_allowed_cidrs", NetworksOrNone, OpenStack, Live, since: 18;
+    /// Gives the containers a Docker network on which they reach each other by name. `local` always does so for `swarm`.
+    CONTAINER_NETWORK = "container_network", Boolean, DockerNodes, Fixed, default: Some("true"), since: 21;
+    /// The range of that network. Containers cannot reach other hosts in it.
+    CONTAINER_NETWORK_CIDR = "container_network_cidr", Network(16, 26), DockerNodes, Fixed, default: Some("10.100.0.0/16"), since: 21;
     /// The pod range, with any network driver.
     FLANNEL_NETWORK_CIDR = "flannel_network_cidr", Network(8, 24), CloudKubernetes, FixedRange,
         default: Some("10.100.0.0/16"), condition: Some(NO_POOL);

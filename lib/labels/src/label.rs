@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt};
 
 use derive_more::Display;
 use model::{
-    cluster::ClusterSpec,
+    cluster::{ClusterSpec, window::Window},
     defaults,
     driver::Subject,
     network::{self, Cidr, Ipv6Cidr},
@@ -68,6 +68,8 @@ pub enum Drivers {
     CloudKubernetes,
     #[display("`openstack`")]
     OpenStack,
+    #[display("`heat` for `swarm` and `swarm-mode`; `local` for `swarm-mode`")]
+    DockerNodes,
     #[display("`attach`, `marathon`")]
     External,
 }
@@ -81,6 +83,8 @@ impl Drivers {
                 | (Self::WithNodes | Self::Cloud, "openstack" | "heat", _)
                 | (Self::CloudKubernetes, "openstack" | "heat", "kubernetes")
                 | (Self::OpenStack, "openstack", _)
+                | (Self::DockerNodes, "heat", "swarm" | "swarm-mode")
+                | (Self::DockerNodes, "local", "swarm-mode")
                 | (Self::External, "attach" | "marathon", _)
         )
     }
@@ -140,6 +144,9 @@ impl Label {
     /// Returns its valid text, or its default.
     pub fn text<'a>(&self, labels: &'a Labels) -> Result<Option<&'a str>, Invalid> {
         let text = self.given(labels).or(self.default);
+        if let Some(text) = text.filter(|_| self.kind == Kind::Hours) {
+            Window::read(text).map_err(|expected| self.invalid(expected))?;
+        }
         if text.is_none_or(|text| self.kind.accepts(text)) { Ok(text) } else { Err(self.invalid(self.kind)) }
     }
 

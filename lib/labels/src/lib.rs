@@ -25,6 +25,23 @@ pub fn find(name: &str) -> Option<&'static Label> {
     ALL.iter().find(|label| label.name == name)
 }
 
+fn ignored_names() -> impl Iterator<Item = &'static str> {
+    IGNORED.iter().flat_map(|(_, names)| names.split_whitespace())
+}
+
+/// Returns the label of which an unknown name is probably a misspelling.
+pub fn near_miss(name: &str) -> Option<&'static str> {
+    let known = || ALL.iter().map(|label| label.name).chain(ignored_names());
+    if known().any(|known| known == name) {
+        return None;
+    }
+    // Two edits turn a short name into another word.
+    let (name, limit) = (name.to_ascii_lowercase().replace('-', "_"), if name.len() < 16 { 1 } else { 2 });
+    let similar = known().filter(|known| known.len().abs_diff(name.len()) <= limit);
+    let (distance, nearest) = similar.map(|known| (strsim::osa_distance(&name, known), known)).min()?;
+    (distance <= limit).then_some(nearest)
+}
+
 /// Returns the labels of a cluster or of one of its groups, without the [dormant](Label::is_dormant) ones.
 pub fn active(cluster: &ClusterSpec, labels: &Labels) -> Labels {
     let mut active = labels.clone();
@@ -73,7 +90,7 @@ pub fn honours(driver: &str, subject: Subject<'_>, setting: Setting<'_>) -> bool
 
 /// The labels that must not be ignored silently. An empty value and a feature that is switched off ask for nothing.
 pub fn requested(labels: &Labels) -> impl Iterator<Item = (&str, &str)> {
-    let is_magnums = |name| IGNORED.iter().flat_map(|(_, names)| names.split_whitespace()).any(|known| known == name);
+    let is_magnums = |name| ignored_names().any(|known| known == name);
     labels.keys().filter_map(|name| Some((name.as_str(), get(labels, name)?))).filter(move |&(name, value)| {
         let is_off = name.ends_with("_enabled") && defaults::boolean(value) == Some(false);
         !is_off && find(name).map_or_else(|| is_magnums(name), |label| label.if_ignored != IfIgnored::Accept)

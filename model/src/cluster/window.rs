@@ -32,13 +32,28 @@ fn minute(time: &str) -> Option<u64> {
 }
 
 impl Window {
-    /// Parses the label. A window lasts at least an hour.
+    /// Parses the label. Apply does so too, so a further form needs a gate.
     pub fn parse(text: &str) -> Option<Self> {
+        Self::read(text).ok()
+    }
+
+    /// Like [`Self::parse`]. The error completes "must be".
+    pub fn read(text: &str) -> Result<Self, &'static str> {
+        if text.contains([',', ';']) {
+            return Err("one period without a list; write several days as a range, such as Sat-Sun 22:00-04:00");
+        }
+        if text.rsplit_once(':').is_some_and(|(_, rest)| rest.contains(char::is_alphabetic)) {
+            return Err("without a time zone or another word after its times, which are always UTC, such as Sat 22:00-04:00");
+        }
         let (days, times) = text.trim().split_once(' ').unwrap_or(("mon-sun", text.trim()));
-        let ((first, last), (start, end)) = (days.split_once('-').unwrap_or((days, days)), times.trim().split_once('-')?);
-        let (first_day, start_minute, end) = (day(first)?, minute(start).filter(|start| *start < DAY_MINUTES)?, minute(end)?);
+        let (first, last) = days.split_once('-').unwrap_or((days, days));
+        let times =
+            times.trim().split_once('-').and_then(|(start, end)| minute(start).filter(|start| *start < DAY_MINUTES).zip(minute(end)));
+        let (start_minute, end) = times.ok_or("of the form [DAY[-DAY] ]HH:MM-HH:MM, such as 02:00-05:00 or Sat-Sun 22:00-04:00")?;
+        let (first_day, last_day) = day(first).zip(day(last)).ok_or("on days that are written Mon, Tue, Wed, Thu, Fri, Sat or Sun")?;
         let minutes = if end < start_minute { end + DAY_MINUTES - start_minute } else { end - start_minute };
-        (minutes >= SHORTEST_MINUTES).then_some(Self { first_day, days: (day(last)? + 7 - first_day) % 7 + 1, start_minute, minutes })
+        let window = Self { first_day, days: (last_day + 7 - first_day) % 7 + 1, start_minute, minutes };
+        if minutes < SHORTEST_MINUTES { Err("at least an hour long") } else { Ok(window) }
     }
 
     fn contains(self, unix_ms: u64) -> bool {
@@ -71,11 +86,17 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
-        for text in
-            ["", "Sat", "02:00-02:59", "02:00-02:00", "2:00-4:00", "24:00-02:00", "02:60-05:00", "Sa 02:00-04:00", "02:00-04:00 CET"]
-        {
-            assert_eq!(Window::parse(text), None, "{text}");
+    fn other_texts_are_refused_with_their_cause() {
+        for (cause, texts) in [
+            ("HH:MM", &["", "Sat", "banana", "2:00-4:00", "24:00-02:00", "02:60-05:00", "02:00 - 05:00"][..]),
+            ("an hour", &["02:00-02:59", "02:00-02:00"]),
+            ("Mon, Tue", &["Sa 02:00-04:00", "Saturday 02:00-04:00"]),
+            ("time zone", &["02:00-04:00 CET", "Sat 22:00-04:00 UTC", "02:00-04:00Z"]),
+            ("as a range", &["Sat,Sun 22:00-04:00", "Sat, Sun 22:00-04:00"]),
+        ] {
+            for text in texts {
+                assert!(Window::read(text).unwrap_err().contains(cause), "{text}");
+            }
         }
     }
 }

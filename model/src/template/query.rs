@@ -26,9 +26,7 @@ pub fn find(view: &(impl View + ?Sized), ident: Ident<'_>, scope: Scope<'_>) -> 
         Ident::Name(name) => {
             let fits = |template: &Template| template.spec.name == name && visible(template, scope);
             let mut found = record::named_in(view, scope, (Index::TemplateByName, Index::TemplateByProjectName), name, fits)?;
-            if let Scope::Project(project) = scope
-                && found.len() < 2
-            {
+            if let Scope::Project(project) = scope {
                 found.extend(record::named(view, Index::TemplatePublicByName, name, |row| fits(row) && row.project_id != project)?);
             }
             Ok(Found::of(found))

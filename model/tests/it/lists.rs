@@ -89,12 +89,14 @@ fn a_template_is_found_by_name_as_a_full_scan_finds_it() {
     for scope in [Scope::All, Scope::Project("p0"), Scope::Project("p1"), Scope::Project("nobody")] {
         for name in all.iter().map(|template| template.spec.name.as_str()).chain(["n", "missing"]) {
             let matches = |template: &&Template| template.spec.name == name && template::query::visible(template, scope);
-            let expected = match all.iter().filter(matches).collect::<Vec<_>>()[..] {
-                [] => Found::Missing,
-                [one] => Found::One(one.clone()),
-                _ => Found::Several,
-            };
-            assert_eq!(template::query::find(&tables, Ident::Name(name), scope).unwrap(), expected, "{name}");
+            let expected = Vec::from_iter(all.iter().filter(matches));
+            match template::query::find(&tables, Ident::Name(name), scope).unwrap() {
+                Found::Several(ids) => {
+                    let listed = expected.iter().filter(|template| ids.contains(&template.id.to_string())).count();
+                    assert!(listed > 1 && listed == ids.len() && listed == expected.len().min(11), "{name}: {ids:?}");
+                }
+                found => assert_eq!(Vec::from_iter(&found.one()), expected, "{name}"),
+            }
         }
     }
 }

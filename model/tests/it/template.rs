@@ -108,7 +108,7 @@ fn others_see_public_templates_and_cannot_change_them() {
     assert_eq!(names(Scope::All, Page { after: None, limit: 2, descending: true }), [3, 2]);
 
     let find = |ident, scope| query::find(&world.tables, ident, scope).unwrap();
-    assert_eq!(find(Ident::Name("shared"), Scope::Project("p1")), Found::Several);
+    assert!(matches!(find(Ident::Name("shared"), Scope::Project("p1")), Found::Several(ids) if ids.len() == 2));
     assert!(matches!(find(Ident::Name("shared"), Scope::Project("p2")), Found::One(template) if template.serial == 2));
     assert_eq!(find(Ident::Name("own"), Scope::Project("p2")), Found::Missing);
     let text = id::<model::id::kind::Template>(1).to_string().to_uppercase();

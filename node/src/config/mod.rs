@@ -226,8 +226,8 @@ pub struct Cluster {
     pub bootstrap: bool,
     /// The configured directory for the membership record.
     pub record_dir: Option<PathBuf>,
-    /// Whether the member keeps a membership record. It has no key; only a development server does not.
-    pub keep_record: bool,
+    /// Whether this is a development server, which keeps no membership record. It has no key.
+    pub is_development: bool,
     /// Additional peer addresses to try when joining.
     pub join: Vec<String>,
     /// The join token, from `token` or `token_file`.

@@ -142,7 +142,7 @@ impl Reader<'_> {
         }
         let token = token.map(|token| openstack_client::Secret::new(token.trim_start_matches('\u{feff}').trim()));
         let (promote, auto_finalize) = (self.flag("cluster.promote")?, self.flag("cluster.auto_finalize")?);
-        Ok(Cluster { bootstrap, record_dir: self.path("cluster.record_dir")?, keep_record: true, join, token, promote, auto_finalize })
+        Ok(Cluster { bootstrap, record_dir: self.path("cluster.record_dir")?, is_development: false, join, token, promote, auto_finalize })
     }
 
     fn secrets(&self) -> Result<Secrets, Error> {

@@ -169,22 +169,15 @@ pub(super) async fn reset_status(handle: &Handle, operator: &Operator, name: &st
 
 pub(super) async fn found(handle: &Handle, name: &str) -> Result<Cluster, String> {
     let reading = handle.read(Consistency::Linearizable, deadline()).await.map_err(error_message)?;
-    match cluster::query::find(&*reading.view, Ident::parse(name), Scope::All).map_err(error_message)? {
-        Found::One(cluster) => Ok(cluster),
-        Found::Missing => Err(format!("cluster {name} could not be found")),
-        Found::Several => Err(format!("several clusters are named {name}; use the ID")),
-    }
+    let found = cluster::query::find(&*reading.view, Ident::parse(name), Scope::All).map_err(error_message)?;
+    found.required("cluster", name).map_err(|refusal| refusal.message)
 }
 
 /// Resolves a name or ID. An ID may belong to a deleted cluster.
 fn id_of(view: &dyn View, name: &str) -> Result<ClusterId, String> {
-    match cluster::query::find(view, Ident::parse(name), Scope::All).map_err(error_message)? {
-        Found::One(cluster) => Ok(cluster.id),
-        Found::Several => Err(format!("several clusters are named {name}; use the ID")),
-        Found::Missing => match Ident::parse(name) {
-            Ident::Id(uuid) => Ok(ClusterId::new(uuid)),
-            Ident::Name(_) => Err(format!("cluster {name} could not be found")),
-        },
+    match (cluster::query::find(view, Ident::parse(name), Scope::All).map_err(error_message)?, Ident::parse(name)) {
+        (Found::Missing, Ident::Id(uuid)) => Ok(ClusterId::new(uuid)),
+        (found, _) => Ok(found.required("cluster", name).map_err(|refusal| refusal.message)?.id),
     }
 }
 

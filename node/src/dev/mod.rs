@@ -74,7 +74,7 @@ impl DevServer {
         ];
         sources.flags.extend(settings.map(|(key, value)| (key.to_owned(), value, "--dev".to_owned())));
         let mut config = Config::load(&sources)?;
-        config.cluster.keep_record = false;
+        config.cluster.is_development = true;
         require_loopback("api.listen", &config.api.listen)?;
         require_loopback("peer.listen", &config.peer.listen)?;
         if !files.exists() && data_dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
@@ -118,13 +118,7 @@ impl DevServer {
     fn check_docker(&self) -> Result<(), String> {
         let Some(endpoint) = &self.config.drivers.local else { return Ok(()) };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
-        let version = async { drivers_engines::docker::Client::new(endpoint)?.version().await };
-        let cause = match runtime.block_on(async { tokio::time::timeout(DOCKER_TIMEOUT, version).await }) {
-            Ok(Ok(_)) => return Ok(()),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => "it does not respond".to_owned(),
-        };
-        Err(format!("no cluster can be created without Docker at {endpoint}: {cause}; start Docker, and join the group docker"))
+        runtime.block_on(probe(endpoint)).unwrap_or_else(|| Err(no_docker(endpoint, "it does not respond")))
     }
 
     /// Returns the facts of the banner, for scripts.
@@ -166,6 +160,29 @@ For Kubernetes:
 "#
         )
     }
+}
+
+/// The endpoint of a development server's Docker Engine, if it has one.
+#[derive(Debug)]
+pub(crate) struct Docker(pub(crate) Option<String>);
+
+#[async_trait::async_trait]
+impl api::Development for Docker {
+    async fn check_backend(&self, driver: &str) -> Result<(), String> {
+        let Some(endpoint) = self.0.as_ref().filter(|_| driver == drivers_engines::docker::LOCAL_DRIVER) else { return Ok(()) };
+        // A slow engine may still create the cluster.
+        probe(endpoint).await.unwrap_or(Ok(()))
+    }
+}
+
+/// Returns `None` if Docker does not respond in time.
+async fn probe(endpoint: &str) -> Option<Result<(), String>> {
+    let version = async { drivers_engines::docker::Client::new(endpoint)?.version().await };
+    Some(tokio::time::timeout(DOCKER_TIMEOUT, version).await.ok()?.map(drop).map_err(|error| no_docker(endpoint, &error.to_string())))
+}
+
+fn no_docker(endpoint: &str, cause: &str) -> String {
+    format!("no cluster can be created without Docker at {endpoint}: {cause}; start Docker, and join the group docker")
 }
 
 fn require_loopback(key: &str, address: &str) -> Result<(), config::Error> {

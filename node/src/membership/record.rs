@@ -82,7 +82,7 @@ impl Records {
     pub(crate) fn of(config: &Config) -> Self {
         let (record_dir, tls_dir) = (config.cluster.record_dir.as_deref(), config.peer.tls_dir.as_deref());
         let records = Self::new(&config.member.data_dir, record_dir, tls_dir, &config.peer.advertise);
-        if config.cluster.keep_record { records } else { Self { places: BTreeSet::new(), configured: None, ..records } }
+        if config.cluster.is_development { Self { places: BTreeSet::new(), configured: None, ..records } } else { records }
     }
 
     /// Records the member that an offline command has just created, and prints a warning if that fails. Its state must have had peers.

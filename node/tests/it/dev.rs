@@ -45,14 +45,13 @@ fn the_printed_commands_work_and_nothing_is_left_behind() {
 }
 
 #[test]
-fn a_missing_docker_is_reported_at_the_start_and_during_a_creation() {
+fn a_missing_docker_is_reported_at_the_start_and_refuses_a_creation() {
     let home = tempfile::tempdir().unwrap();
     let (server, _) = start(home.path(), home.path(), &format!("unix://{}/absent.sock", home.path().display()), &[]);
     assert!(server.program.read_log().contains("warning: no cluster can be created without Docker at unix://"));
-    let create = "jeroboam cluster create web -t local-docker --wait --timeout 1m";
-    said(&shell(home.path(), &format!("grep -m 1 'cannot connect to the Docker Engine' < <(exec {create} 2>&1); kill $! || true")));
-    let timed_out = complaint(&shell(home.path(), "jeroboam cluster wait web --timeout 1s"));
-    assert!(timed_out.contains("timed out after 1 s; the change of cluster web continues"), "{timed_out}");
+    let refusal = complaint(&shell(home.path(), "jeroboam cluster create web -t local-docker --wait --timeout 1m"));
+    assert!(refusal.contains("without Docker at unix://") && refusal.ends_with("(HTTP 409)"), "{refusal}");
+    assert_eq!(said(&shell(home.path(), "jeroboam cluster list --json")), "[]\n");
 }
 
 #[test]

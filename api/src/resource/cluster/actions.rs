@@ -146,6 +146,7 @@ pub(crate) async fn resize(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
         let group = group(details, named.as_deref())?;
         let size = details.groups.iter().find(|other| Some(other.id) == group).map_or_else(|| details.workers(), |other| other.node_count);
         admission::growth(call, view, &details.cluster, (size, node_count))?;
+        super::nominal::warn(call, &details.cluster);
         let is_masters = details.groups.iter().any(|other| Some(other.id) == group && other.role == ROLE_MASTER);
         let undoes = remove.is_empty() && is_unfinished(&details.cluster);
         if is_masters && (size != node_count || undoes) && driver::maintains_clusters(call, &details.cluster.driver) {

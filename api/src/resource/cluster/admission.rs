@@ -17,7 +17,7 @@ use model::{
     version::Gate,
 };
 
-use super::driver;
+use super::{driver, nominal};
 use crate::{
     error::Error,
     lookup::Candidate,
@@ -29,6 +29,29 @@ use crate::{
 
 /// The text of a warning event.
 pub(crate) type Warning = Option<String>;
+
+/// The most labels of one request that are compared with all known names.
+const SPELLCHECKED: usize = 200;
+
+/// Joins the warnings of one request.
+fn joined(warnings: impl IntoIterator<Item = String>) -> Warning {
+    warnings.into_iter().reduce(|all, next| format!("{all}; {next}"))
+}
+
+/// A near miss may still be the user's own label, so it is not refused.
+fn near_misses(labels: &Labels) -> impl Iterator<Item = String> {
+    let describe = |name: &String| labels::near_miss(name).map(|known| format!("label {name:?} is unknown (did you mean {known}?)"));
+    labels.keys().take(SPELLCHECKED).filter_map(describe).take(10)
+}
+
+/// Warns of misspelt and invalid labels that a template gains. Its clusters may replace them, or get a driver that ignores them.
+pub(crate) fn advise_on_template(call: &Call<'_>, template: &TemplateSpec, old: &Labels) {
+    let changed = changed(old, &template.labels);
+    let invalid = changed.keys().filter_map(|name| labels::find(name)?.text(&changed).err());
+    for warning in near_misses(&changed).chain(invalid.map(|invalid| invalid.to_string())) {
+        call.warn(&format!("template {}: {warning}", shortened(&template.name)));
+    }
+}
 
 /// Checks the labels that must be valid with every driver.
 ///
@@ -62,6 +85,12 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
         return Err(Error::invalid(format!("node_count is {workers}, but the label min_node_count requires at least {min}")));
     }
     driver::check(call, driver, |driver| driver.check_create(subject, masters))?;
+    // The engines read these, so no driver checks them.
+    for label in [labels::CONTAINER_NETWORK, labels::CONTAINER_NETWORK_CIDR] {
+        if !ignores(call, driver, subject, Setting::Label(label.name)) {
+            label.text(&cluster.labels).map_err(|invalid| Error::invalid(invalid.to_string()))?;
+        }
+    }
     snapshot_schedule(call, driver, &cluster.labels)?;
     if let Some(ranges) = ranges(call, driver, subject) {
         ranges.check_capacity(masters.saturating_add(workers)).map_err(Error::invalid)?;
@@ -70,9 +99,7 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
     let fields = cluster_fields(subject).into_iter().filter(|field| ignores(call, driver, subject, Setting::Field(field)));
     ignored.extend(fields.map(|field| format!("field {field}")));
     let idle = idle_autoscaler(call, (driver, subject), max_node_count(call, driver, subject, workers)?.is_some());
-    let warnings: Vec<String> =
-        warning(driver, &ignored).into_iter().chain(not_upgradable(call, driver, subject, masters)).chain(idle).collect();
-    Ok((!warnings.is_empty()).then(|| warnings.join("; ")))
+    Ok(joined(warning(driver, &ignored, &cluster.labels).into_iter().chain(not_upgradable(call, driver, subject, masters)).chain(idle)))
 }
 
 /// # Errors
@@ -100,8 +127,11 @@ pub(super) fn relabel(
 ) -> Result<Warning, Error> {
     let changed = changed(old, new);
     snapshot_schedule(call, driver, &changed)?;
-    let warning =
-        warning(driver, &ignored_labels(call, driver, subject, &changed, if group.is_some() { Setting::Group } else { Setting::Label })?);
+    let warning = warning(
+        driver,
+        &ignored_labels(call, driver, subject, &changed, if group.is_some() { Setting::Group } else { Setting::Label })?,
+        &changed,
+    );
     Ok(warning.map(|warning| group.map(|name| format!("node group {name}: ")).unwrap_or_default() + &warning))
 }
 
@@ -214,7 +244,11 @@ pub(crate) fn create_group(call: &Call<'_>, cluster: &Cluster, template: &Templa
     driver::check(call, driver, |driver| driver.check_new_group(subject, group).and_then(|()| driver.check_node_labels(subject, group)))?;
     volume_size(template, group.docker_volume_size)?;
     group_size(call, driver, &cluster.coe, group.node_count)?;
-    let mut ignored = ignored_labels(call, driver, subject, &changed(&cluster.wanted.labels, &group.labels), Setting::Group)?;
+    if group.node_count > 0 {
+        nominal::warn(call, cluster);
+    }
+    let own = changed(&cluster.wanted.labels, &group.labels);
+    let mut ignored = ignored_labels(call, driver, subject, &own, Setting::Group)?;
     let fields = [
         ("flavor_id", group.flavor_id != cluster.wanted.flavor_id),
         ("image_id", group.image_id.as_ref() != Some(&template.image_id)),
@@ -224,7 +258,7 @@ pub(crate) fn create_group(call: &Call<'_>, cluster: &Cluster, template: &Templa
     ];
     let fields = set(fields).filter(|field| ignores(call, driver, subject, Setting::Group(field)));
     ignored.extend(fields.map(|field| format!("field {field}")));
-    Ok(warning(driver, &ignored).map(|warning| format!("node group {}: {warning}", group.name)))
+    Ok(warning(driver, &ignored, &own).map(|warning| format!("node group {}: {warning}", group.name)))
 }
 
 /// Checks a node group whose node labels or taints have changed.
@@ -281,7 +315,7 @@ pub(super) fn upgrade(
     let keeps_nodes = follows_labels && from.image_id == to.image_id && labels::requested(&changed).next().is_some();
     let kept =
         keeps_nodes.then(|| "both templates have the same image, so running nodes keep the settings that they have booted with".to_owned());
-    Ok(ignored.into_iter().chain(kept).reduce(|first, second| format!("{first}; {second}")))
+    Ok(joined(ignored.into_iter().chain(kept).chain(near_misses(&changed))))
 }
 
 fn volume_size(template: &TemplateSpec, size: Option<u32>) -> Result<(), Error> {
@@ -333,8 +367,9 @@ fn ignored_label(name: &str, value: &str, context: &str) -> Result<String, Error
     })
 }
 
-fn warning(driver: &str, ignored: &[String]) -> Warning {
-    (!ignored.is_empty()).then(|| format!("no effect with driver {driver}: {}", ignored.join(", ")))
+fn warning(driver: &str, ignored: &[String], labels: &Labels) -> Warning {
+    let ignored = (!ignored.is_empty()).then(|| format!("no effect with driver {driver}: {}", ignored.join(", ")));
+    joined(ignored.into_iter().chain(near_misses(labels)))
 }
 
 /// The entries of `new` that `old` lacks or has with another value.

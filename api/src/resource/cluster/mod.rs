@@ -11,6 +11,7 @@ pub(crate) mod details;
 pub(crate) mod driver;
 pub(crate) mod events;
 mod filter;
+pub(crate) mod nominal;
 pub(crate) mod obstacles;
 pub(crate) mod operations;
 pub(crate) mod plan;

@@ -15,8 +15,8 @@ use model::{
 use raft::{Reading, handle::SharedView};
 
 use super::{
-    admission, change, common::Change, details::ClusterDetails, driver, filter::ListFilter, obstacles, plan::Preview, privileged, trust,
-    versions,
+    admission, change, common::Change, details::ClusterDetails, driver, filter::ListFilter, nominal, obstacles, plan::Preview, privileged,
+    trust, versions,
 };
 use crate::{
     encrypt,
@@ -32,6 +32,8 @@ use crate::{
 
 /// The name of the resource in messages.
 const NOUN: &str = "cluster";
+/// More events than one command writes.
+const PREVIEWED_EVENTS: usize = 1000;
 
 /// The fields of a create request.
 #[derive(Clone, Debug)]
@@ -84,7 +86,15 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, detail: bool) -> Result<(V
             |page: &NamePage<'_>| query::list_by_name(view, scope, page),
         )
         .await?;
-    Ok((pager.process(|| ClusterDetails::page(view, rows, detail)).await??, pager))
+    let page = pager.process(|| ClusterDetails::page(view, rows, detail)).await??;
+    warn_of_counts(call, &page);
+    Ok((page, pager))
+}
+
+/// The default counts of one claim no node that is missing.
+fn warn_of_counts(call: &Call<'_>, shown: &[ClusterDetails]) {
+    let larger = shown.iter().filter(|details| details.counts.nodes.max(details.counts.masters) > 1);
+    nominal::warn_of_any(call, larger.map(|details| &details.cluster));
 }
 
 /// Returns a cluster that the caller may see, by id or name, and the view that it is from.
@@ -100,7 +110,9 @@ pub(crate) async fn readable(call: &Call<'_>, name: &str) -> Result<(Cluster, Sh
 /// Returns a cluster by id or name.
 pub(super) async fn show(call: &Call<'_>, name: &str) -> Result<ClusterDetails, Error> {
     let (cluster, view) = readable(call, name).await?;
-    Ok(ClusterDetails::of(&*view, cluster)?)
+    let details = ClusterDetails::of(&*view, cluster)?;
+    warn_of_counts(call, std::slice::from_ref(&details));
+    Ok(details)
 }
 
 /// Creates a cluster. `missing` is the error class for an unknown template; a cluster deleted since the first attempt is always 404.
@@ -155,6 +167,13 @@ async fn prepare_create(call: &Call<'_>, reading: Reading, request: CreateReques
         compose_create(call, &*reading.view, request).map_err(|error| error.reclassify(Class::Missing, missing))?;
     // Lookups can be slow; do not hold the snapshot meanwhile.
     drop(reading);
+    if let Some(development) = &call.app.settings.development {
+        // Clients would retry a 503.
+        development.check_backend(&command.driver).await.map_err(|reason| Error::class(Class::Conflict, reason))?;
+    }
+    if command.node_count.max(command.master_count) > 1 {
+        nominal::warn(call, &details.cluster);
+    }
     let facts = lookup::cluster(call, &command.spec, &template.spec).await?;
     let subject = Subject { cluster: &command.spec, template: &template.spec };
     if versions::apply_to(call, &command.driver, subject) {
@@ -186,7 +205,13 @@ fn compose_create(call: &Call<'_>, view: &dyn View, request: CreateRequest) -> R
     let driver = driver::choose(view, &template.spec, &call.app.settings)?;
     privileged::allow(call, &driver, &template.spec.coe)?;
     let (node_count, master_count) = (request.node_count, request.master_count);
-    let spec = inherit(call, request, &template, driver::spec_version(call, view, &driver)?);
+    let mut spec = inherit(call, request, &template, driver::spec_version(call, view, &driver)?);
+    if matches!(template.spec.coe.as_str(), "swarm" | "swarm-mode") {
+        let version = model::meta::cluster_version(view)?;
+        if version >= model::version::CONTAINER_NETWORKS {
+            spec.created_version = version;
+        }
+    }
     let subject = Subject { cluster: &spec, template: &template.spec };
     let warning = admission::create(call, &driver, subject, (master_count, node_count))?;
     let max_node_count = admission::max_node_count(call, &driver, subject, node_count)?;
@@ -304,6 +329,9 @@ async fn update_command(call: &Call<'_>, view: &(dyn View + Sync), details: &Clu
     change::refuse_batch_size(call)?;
     admission::group_size(call, &cluster.driver, &cluster.coe, node_count.unwrap_or(0))?;
     admission::growth(call, view, cluster, (details.workers(), node_count.unwrap_or(0)))?;
+    if node_count.is_some_and(|count| count != details.workers()) {
+        nominal::warn(call, cluster);
+    }
     Ok(Command::ClusterUpdate(ClusterUpdate {
         id: cluster.id,
         expected_revision: cluster.revision,
@@ -399,6 +427,11 @@ pub(crate) fn previewed(call: &Call<'_>, reading: &Reading, id: ClusterId, comma
     let (done, state) = dry_run::preview(call, &*reading.view, reading, command)?;
     let (applied, cluster) = (Applied { done, index: reading.index, replayed: false, wall_ms: None }, query::by_id(&state, id)?);
     let cluster = cluster.ok_or_else(|| Error::internal("a dry run produced no cluster"))?;
+    // Apply adds warnings of its own to the command's, so the events have them all.
+    let events = model::event::query::of_cluster(&state, id, reading.index, PREVIEWED_EVENTS)?;
+    for reason in events.iter().filter(|event| event.action == "warning").filter_map(|event| event.reason.as_ref()) {
+        call.warn(&format!("cluster {}: {reason}", cluster.wanted.name));
+    }
     let operation = match applied.operation() {
         Some(operation) => operation::query::by_id(&state, OperationId::new(operation))?,
         None => None,

@@ -18,7 +18,7 @@ use super::node_metadata;
 use crate::{
     error::Error,
     lookup,
-    resource::cluster::{admission, change, driver, obstacles, operations, versions},
+    resource::cluster::{admission, change, driver, nominal, obstacles, operations, versions},
     rest::{
         call::{Applied, Call, ident, require_one},
         decode::fields::shortened,
@@ -135,6 +135,12 @@ fn missing(name: &str) -> Error {
     Error::missing(format!("{NOUN} {} could not be found", shortened(name)))
 }
 
+fn warn_of_counts(call: &Call<'_>, cluster: &Cluster, shown: &[NodeGroup]) {
+    if shown.iter().any(|group| group.node_count > u32::from(group.is_default)) {
+        nominal::warn(call, cluster);
+    }
+}
+
 /// Returns one page of a cluster's groups.
 pub(super) async fn list(call: &Call<'_>) -> Result<(Vec<NodeGroupDetails>, Pager), Error> {
     call.allow_any("nodegroup:get_all")?;
@@ -154,6 +160,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<(Vec<NodeGroupDetails>, Page
         groups.retain(|group| group.role == role);
     }
     let rows = pager.select(marker.as_ref(), |page: &Page| Ok(page::portion(&groups, page))).await?;
+    warn_of_counts(call, &cluster, &rows);
     let page = rows.into_iter().map(|group| NodeGroupDetails::of(view, &cluster, group)).collect::<Result<_, _>>()?;
     Ok((page, pager))
 }
@@ -166,6 +173,7 @@ pub(super) async fn show(call: &Call<'_>) -> Result<NodeGroupDetails, Error> {
     let reading = call.read().await?;
     let cluster = cluster_of(call, &*reading.view, scope)?;
     let mut group = named(call, &*reading.view, &cluster, "nodegroup:get")?;
+    warn_of_counts(call, &cluster, std::slice::from_ref(&group));
     // The cluster autoscaler finds a flavor only by its ID, and otherwise invents its size. Other
     // clients compare the field with the name that they sent.
     if call

@@ -25,7 +25,7 @@ const ALLOWED_HEADERS: [HeaderName; 11] = [
     HeaderName::from_static("traceparent"),
 ];
 
-const EXPOSED_HEADERS: [HeaderName; 10] = [
+const EXPOSED_HEADERS: [HeaderName; 12] = [
     header::ETAG,
     header::LOCATION,
     header::RETRY_AFTER,
@@ -36,6 +36,8 @@ const EXPOSED_HEADERS: [HeaderName; 10] = [
     HeaderName::from_static("jeroboam-index"),
     HeaderName::from_static("jeroboam-age-ms"),
     HeaderName::from_static("jeroboam-replayed"),
+    HeaderName::from_static("jeroboam-error"),
+    HeaderName::from_static("jeroboam-warning"),
 ];
 
 /// Whether `text` is an origin as browsers send it, or `*`.

@@ -9,7 +9,8 @@ use crate::{
     Error,
     api::Request,
     commands::{
-        Client, confirm,
+        Client,
+        confirm::Consent,
         fields::{self, parse_pair},
     },
 };
@@ -27,6 +28,8 @@ pub(crate) struct Create {
     volume: Vec<Value>,
     #[command(flatten)]
     settings: Settings,
+    #[command(flatten)]
+    consent: Consent,
     /// The image, and then the command with its arguments [default: the image's command]
     #[arg(required = true, trailing_var_arg = true, value_name = "IMAGE [COMMAND]")]
     words: Vec<String>,
@@ -57,7 +60,7 @@ impl Create {
         });
         self.settings.add_to(&mut body)?;
         if let Some(name) = &self.name {
-            confirm::unused_name(&client.api, CONTAINERS, name)?;
+            self.consent.ask_if_used(&client.api, CONTAINERS, name)?;
         }
         Ok(Request::new(Method::POST, &[CONTAINERS])?.json(body).waits_for_engine())
     }

@@ -8,7 +8,7 @@ pub(super) mod update;
 
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::{
     create::Create,
@@ -21,9 +21,9 @@ use super::{
     fields,
     logs::Logs,
     progress::Progress,
-    render::{self, inline},
+    render::{Width, inline},
     serving,
-    session::Interaction,
+    session::InContainer,
 };
 use crate::{Error, api::Request};
 
@@ -39,6 +39,8 @@ pub(crate) enum Container {
         /// Only those of this cluster
         #[arg(long)]
         cluster: Option<String>,
+        #[command(flatten)]
+        width: Width,
     },
     /// Show a container
     Show(Target),
@@ -79,7 +81,7 @@ pub(crate) enum Container {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
-        interaction: Interaction,
+        interaction: InContainer,
         /// The command and its arguments
         #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
         words: Vec<String>,
@@ -109,12 +111,12 @@ impl Target {
 }
 
 /// Sends an action, and returns when it has ended.
-fn perform(client: &Client, container: &Value, action: &str) -> Result<(), Error> {
+pub(super) fn perform(client: &Client, container: &Value, action: &str, timeout: std::time::Duration) -> Result<(), Error> {
     let resolved = Resolved::new(container, 0)?;
     let response = client.api.send(&Request::new(Method::PUT, &[CONTAINERS, &resolved.uuid, action])?.waits_for_engine())?;
     if response.status == StatusCode::ACCEPTED {
-        let cluster = client.cluster(&inline(&container["bay_uuid"]))?;
-        Progress::new(&client.api, &cluster, DEFAULT_TIMEOUT).of_container(&inline(&response.body["operation"]))?;
+        let cluster = client.cluster_of_container(&inline(&container["bay_uuid"]))?;
+        Progress::new(&client.api, &cluster, timeout).of_container(&inline(&response.body["operation"]))?;
     }
     Ok(())
 }
@@ -139,7 +141,7 @@ fn shortened(value: &Value) -> Value {
 }
 
 /// Returns a container as a row of the list.
-fn row(container: &Value) -> Value {
+fn row(container: &Value, is_wide: bool) -> Value {
     let details = [
         container.get("rollout").map(|rollout| if rollout["failure"].is_null() { "updating" } else { "update failed" }.to_owned()),
         container["health"].as_str().map(str::to_owned),
@@ -149,7 +151,9 @@ fn row(container: &Value) -> Value {
     let details = Vec::from_iter(details.into_iter().flatten()).join(", ");
     let mut row = container.clone();
     row["ports"] = serving::addresses(container).join(" ").into();
-    (row["command"], row["problem"]) = (shortened(&container["command"]), shortened(&container["problem"]["cause"]));
+    if is_wide {
+        (row["command"], row["problem"]) = (shortened(&container["command"]), shortened(&container["problem"]["cause"]));
+    }
     if container["state"] == "restarting" {
         row["status"] = "Restarting".into();
     }
@@ -159,18 +163,20 @@ fn row(container: &Value) -> Value {
     row
 }
 
-/// Returns the command's exit status. The action `execute` collects the output as text, so it serves only where a session cannot.
-fn exec(client: &Client, target: &Target, interaction: &Interaction, words: &[String]) -> Result<u8, Error> {
-    let (uuid, command) = (client.resolve(&target.request()?)?.uuid, fields::command_line(words)?);
-    if interaction.is_requested() || !client.output.json {
-        match interaction.run(client, &uuid, command.clone()) {
-            Err(Error::Refused(message)) if !interaction.is_requested() && message.contains("upgrade that has not been finalized") => {
-                eprintln!("jeroboam: warning: until the operator finalizes the upgrade, the output is text of at most 1 MiB");
-            }
-            status => return status,
-        }
+fn list(client: &Client, cluster: Option<&str>, width: &Width) -> Result<(), Error> {
+    let (containers, is_wide) = (client.api.list(&Request::get(&[CONTAINERS])?.query("bay_ident", cluster), CONTAINERS)?, width.is_wide());
+    let rows = Vec::from_iter(containers.iter().map(|container| row(container, is_wide)));
+    client.output.print(&containers, &width.list(&rows, &["name", "status", "image", "command", "ports", "problem", "uuid"], "problem"))?;
+    if !is_wide && !client.output.json {
+        containers.iter().for_each(print_problem);
     }
-    client.execute(&Request::new(Method::PUT, &[CONTAINERS, &uuid, "execute"])?.json(json!({"command": command})).waits_for_engine())
+    Ok(())
+}
+
+fn print_problem(container: &Value) {
+    if !container["problem"].is_null() {
+        eprintln!("jeroboam: container {}: {}", inline(&container["name"]), inline(&container["problem"]["cause"]));
+    }
 }
 
 impl Container {
@@ -178,15 +184,10 @@ impl Container {
     pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
         let act_on = |target: &Target, action, state| {
             let container = client.api.send(&target.request()?)?.body;
-            perform(client, &container, action).and_then(|()| report(client, &container, state))
+            perform(client, &container, action, DEFAULT_TIMEOUT).and_then(|()| report(client, &container, state))
         };
         match self {
-            Self::List { cluster } => {
-                let request = Request::get(&[CONTAINERS])?.query("bay_ident", cluster.as_ref());
-                let containers = client.api.list(&request, CONTAINERS)?;
-                let rows = Vec::from_iter(containers.iter().map(row));
-                client.output.print(&containers, &render::list(&rows, &["name", "status", "image", "command", "ports", "problem", "uuid"]))
-            }
+            Self::List { cluster, width } => list(client, cluster.as_deref(), width),
             Self::Show(target) => client.show(&target.request()?),
             Self::Run(run) => return run.run(client),
             Self::Create(create) => {
@@ -201,7 +202,9 @@ impl Container {
             Self::Pause(target) => act_on(target, "pause", "paused"),
             Self::Unpause(target) => act_on(target, "unpause", "unpaused"),
             Self::Logs { target, logs } => logs.run(client, target.at(client, Method::GET, "logs")?),
-            Self::Exec { target, interaction, words } => return exec(client, target, interaction, words),
+            Self::Exec { target, interaction, words } => {
+                return interaction.run(client, &client.resolve(&target.request()?)?.uuid, fields::command_line(words)?);
+            }
             Self::Delete(target) => client.delete("container", CONTAINERS, &target.request()?),
         }
         .map(|()| 0)

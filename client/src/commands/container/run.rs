@@ -7,7 +7,7 @@ use http::Method;
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{CONTAINERS, create::Create, perform, report};
+use super::{CONTAINERS, create::Create, perform, print_problem, report};
 use crate::{
     Error,
     api::Request,
@@ -32,19 +32,13 @@ pub(crate) struct Run {
 impl Run {
     /// Returns the exit status.
     pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
-        let (request, cluster) = (self.create.request(client)?, client.cluster(&self.create.cluster)?);
-        let started = client.api.send(&request).and_then(|created| perform(client, &created.body, "start").map(|()| created.body));
-        // After a lost connection, the container may be running.
-        if let Err(Error::Refused(_)) = &started
-            && let Err(error) = discard(client, &cluster, &request)
-        {
-            eprintln!("jeroboam: warning: the failed container may be left: {error}");
-        }
-        let container = started?;
+        let (request, cluster) = (self.create.request(client)?, client.cluster_of_container(&self.create.cluster)?);
+        let container = client.api.send(&request).inspect_err(|error| clean_up(error, || discard(client, &cluster, &request)))?.body;
+        let uuid = inline(&container["uuid"]);
+        perform(client, &container, "start", super::DEFAULT_TIMEOUT).inspect_err(|error| clean_up(error, || delete(client, &uuid)))?;
         if !self.wait && !self.rm {
             return report(client, &container, "started").map(|()| 0);
         }
-        let uuid = inline(&container["uuid"]);
         let status = client.api.block_on(attend(client, &uuid));
         let status = status.inspect_err(|_| eprintln!("jeroboam: warning: container {uuid} is kept, and may still be running"))?;
         if self.rm {
@@ -77,10 +71,17 @@ async fn await_exit(client: &Client, uuid: &str) -> Result<u8, Error> {
         }
         tokio::time::sleep(EXIT_POLLS.1).await;
     }
-    if !container["problem"].is_null() {
-        eprintln!("jeroboam: container {}: {}", inline(&container["name"]), inline(&container["problem"]["cause"]));
-    }
+    print_problem(&container);
     exit_status(&container)
+}
+
+/// Calls `remove` only after a refusal: after a lost connection, the container may be running.
+fn clean_up(failure: &Error, remove: impl FnOnce() -> Result<(), Error>) {
+    if let Error::Refused(_) = failure
+        && let Err(error) = remove()
+    {
+        eprintln!("jeroboam: warning: the failed container may be left: {error}");
+    }
 }
 
 /// Deletes the container that `request` has created, if any. An error's response does not name it, and its name may be another's too.

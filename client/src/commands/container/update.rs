@@ -45,7 +45,7 @@ pub(crate) struct Update {
 /// Waits for the rollout that a container's response names, if any.
 pub(in crate::commands) fn await_rollout(client: &Client, container: &Value, timeout: Duration) -> Result<(), Error> {
     let Some(operation) = container["rollout"]["operation"].as_str() else { return Ok(()) };
-    let cluster = client.cluster(&inline(&container["bay_uuid"]))?;
+    let cluster = client.cluster_of_container(&inline(&container["bay_uuid"]))?;
     Progress::new(&client.api, &cluster, timeout).of_container(operation)
 }
 

@@ -17,7 +17,7 @@ use crate::{cluster::job::Job, shared::Shared};
 /// The time that volumes get to detach from drained nodes. Deleting the server detaches the rest, but their pods then start minutes later.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What a wait does while the cluster's API is unavailable.
+/// The behaviour of a wait while the cluster's API is unavailable.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OnOutage {
     Wait,

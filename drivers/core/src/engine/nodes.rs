@@ -26,7 +26,7 @@ pub struct EngineNode {
     pub cordon: Option<Cordon>,
 }
 
-/// What a drain has stored with a node, so that any owner can tell how far the node's change has come.
+/// The state that a drain has stored with a node, so that any owner can tell how far the node's change has come.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cordon {
     /// [`NodeDrain::server`] of the last drain.
@@ -67,7 +67,7 @@ impl JoinToken {
 pub enum Drain {
     /// The nodes may be taken out of service.
     Done,
-    /// Workloads are left; repeat the call. The text names one, and what holds it back.
+    /// Workloads are left; repeat the call. The text names one, and the reason why it stays.
     Waiting(String),
     /// The workloads have left, but the volume in the text is still attached. That of a workload which stays never detaches.
     Detaching(String),

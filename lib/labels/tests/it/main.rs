@@ -20,6 +20,16 @@ fn each_label_is_declared_once() {
 }
 
 #[test]
+fn a_misspelt_label_is_recognized_and_a_users_own_is_not() {
+    for name in ["auto_healing_enabeld", "autohealing_enable", "AUTO-HEALING-ENABLED", " auto_healing_enabled"] {
+        assert_eq!(labels::near_miss(name), Some("auto_healing_enabled"), "{name}");
+    }
+    for name in ["", "team", "cost_center", "my_tag", "gpu_enabled", "extra_network_name", "etcd_tag"] {
+        assert_eq!(labels::near_miss(name), None, "{name}");
+    }
+}
+
+#[test]
 fn each_declaration_is_consistent() {
     for label in ALL {
         assert_eq!(label.text(&Labels::new()).unwrap(), label.default);
