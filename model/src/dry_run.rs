@@ -3,25 +3,34 @@
 //! A dry run gets exactly the response that the request would get at that moment, including quota, name and status checks, and shows the
 //! resulting records. It reserves nothing, so the real request may still get another result.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Deref};
 
 use bytes::Bytes;
 
 use crate::{
-    apply::{Applied, Entry, apply},
+    apply::{Applied, Entry, apply, begin},
+    cluster,
+    id::OperationId,
+    ledger,
+    operation::{self, Kind, Operation, State, end::End},
+    record,
     tables::{Fault, KeyRange, Tables, View, Visit},
 };
 
 /// An overlay of uncommitted changes on a view.
-pub struct DryRun<'v> {
-    below: &'v dyn View,
+#[derive(Clone)]
+pub struct Overlay<B> {
+    below: B,
     /// `None` marks a deleted row.
     changes: BTreeMap<Vec<u8>, Option<Bytes>>,
 }
 
-impl std::fmt::Debug for DryRun<'_> {
+/// The state after one entry.
+pub type DryRun<'v> = Overlay<&'v dyn View>;
+
+impl<B> std::fmt::Debug for Overlay<B> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("DryRun").field("changes", &self.changes.len()).finish_non_exhaustive()
+        f.debug_struct("Overlay").field("changes", &self.changes.len()).finish_non_exhaustive()
     }
 }
 
@@ -30,12 +39,45 @@ impl std::fmt::Debug for DryRun<'_> {
 /// # Errors
 /// As [`apply`].
 pub fn preview<'v>(view: &'v dyn View, entry: &Entry<'_>) -> Result<(Applied, DryRun<'v>), Fault> {
-    let mut dry_run = DryRun { below: view, changes: BTreeMap::new() };
+    let mut dry_run = Overlay::new(view);
     let applied = apply(&mut dry_run, entry)?;
     Ok((applied, dry_run))
 }
 
-impl View for DryRun<'_> {
+impl<B: Deref<Target: View>> Overlay<B> {
+    /// Creates an overlay without changes.
+    pub fn new(below: B) -> Self {
+        Self { below, changes: BTreeMap::new() }
+    }
+
+    /// Applies an entry, and at the next index lets its operation succeed, so that a further dry run can build on it.
+    ///
+    /// # Errors
+    /// As [`apply`].
+    pub fn assume(&mut self, entry: &Entry<'_>) -> Result<(), Fault> {
+        let done = apply(self, entry)?.outcome.into_result().unwrap_or_default();
+        let Ok(id) = uuid::Uuid::from_slice(&done.operation) else { return Ok(()) };
+        let started = operation::query::by_id(&*self, OperationId::new(id))?;
+        let Some(started) = started.filter(Operation::open).filter(|started| !started.queued) else { return Ok(()) };
+        let mut context = begin(self, &Entry { index: entry.index.saturating_add(1), ..*entry })?;
+        operation::end::end(&mut context, &started, End { state: State::Succeeded, ..End::default() })?;
+        if matches!(started.kind(), Kind::ClusterCreate | Kind::ClusterUpgrade)
+            && let Some(previous) = cluster::query::by_id(context.tables, started.cluster)?
+        {
+            // Only the driver could describe the new servers. The old ones would look like an unfinished upgrade.
+            ledger::remove(&mut context, previous.id)?;
+            let mut cluster = previous.clone();
+            let observed = cluster.observed.get_or_insert_default();
+            observed.api_address.get_or_insert_with(|| "unknown".to_owned());
+            observed.coe_version = None;
+            record::replace(context.tables, Some(&previous), &cluster);
+        }
+        record::overwrite(context.tables, &context.meta);
+        context.fault.map_or(Ok(()), Err)
+    }
+}
+
+impl<B: Deref<Target: View>> View for Overlay<B> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         match self.changes.get(key) {
             Some(changed) => Ok(changed.clone()),
@@ -76,7 +118,7 @@ impl View for DryRun<'_> {
     }
 }
 
-impl Tables for DryRun<'_> {
+impl<B: Deref<Target: View>> Tables for Overlay<B> {
     fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
         self.changes.insert(key, Some(Bytes::from(value)));
     }
@@ -111,7 +153,7 @@ mod tests {
                 tables.put(vec![key + 2], vec![0]);
             }
             let mut done = tables.clone();
-            let mut dry_run = DryRun { below: &tables, changes: BTreeMap::new() };
+            let mut dry_run = Overlay::new(&tables);
             for key in 0..4_u8 {
                 let over: [&mut dyn Tables; 2] = [&mut done, &mut dry_run];
                 for state in over {

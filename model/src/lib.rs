@@ -61,7 +61,7 @@ pub use fail;
 pub use apply::{Applied, Entry, apply, apply_all};
 pub use change::Change;
 pub use command::{Actor, Command, IdempotencyKey, Origin, Proposal};
-pub use dry_run::{DryRun, preview};
+pub use dry_run::{DryRun, Overlay, preview};
 pub use id::MemberId;
 pub use idempotency::ORIGIN_WINDOW;
 

@@ -4,6 +4,7 @@
 //! the JSON of the current API and of the classic API of 2014.
 
 mod accepted;
+pub(crate) mod caller;
 pub(crate) mod catalog;
 pub(crate) mod certificate;
 pub(crate) mod cluster;

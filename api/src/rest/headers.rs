@@ -1,11 +1,16 @@
 //! Request options in headers: idempotency key, `If-Match`, read consistency and dry run.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use http::{HeaderMap, Method, request::Parts};
 use model::{Class, IdempotencyKey};
 use sha2::{Digest, Sha256};
 
-use crate::{error::Error, rest::decode::scalar};
+use crate::{
+    error::Error,
+    rest::{decode::scalar, dry_run::Assumed},
+};
 
 const NAMES: [&str; 5] = ["jeroboam-dry-run", "idempotency-key", "if-match", "jeroboam-consistency", "jeroboam-min-index"];
 
@@ -25,6 +30,8 @@ pub(crate) struct RequestOptions {
     pub(crate) min_index: u64,
     /// Whether this is a dry run ([`crate::rest::dry_run`]).
     pub(crate) dry_run: bool,
+    /// Set for a dry run in a [sequence](crate::rest::sequence).
+    pub(crate) assumed: Option<Arc<Assumed>>,
 }
 
 /// The revisions that `If-Match` allows.
@@ -76,7 +83,7 @@ impl RequestOptions {
             None => 0,
             Some(text) => text.parse().map_err(|_| Error::invalid("Jeroboam-Min-Index must be a log index"))?,
         };
-        Ok(Self { key, revisions, stale, min_index, dry_run })
+        Ok(Self { key, revisions, stale, min_index, dry_run, assumed: None })
     }
 }
 

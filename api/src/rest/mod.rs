@@ -21,5 +21,6 @@ pub(crate) mod reply;
 pub(crate) mod request;
 pub(crate) mod route;
 pub(crate) mod scan;
+pub(crate) mod sequence;
 pub(crate) mod time;
 pub(crate) mod version;

@@ -94,13 +94,68 @@ async fn resize_patch_and_upgrade_support_dry_run() {
 }
 
 #[tokio::test]
+async fn templates_and_containers_support_dry_run() {
+    let server = with_template().await;
+    owner::start(&server);
+    server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"t"}"#).send().await.is(202);
+    settled(&server, "/v1/clusters/c", "CREATE_COMPLETE").await;
+    server.post("/v1/containers", r#"{"name":"old","image":"i","cluster_uuid":"c"}"#).send().await.is(201);
+    let rename = r#"[{"op":"replace","path":"/name","value":"new"}]"#;
+    for request in [
+        server.post("/v1/clustertemplates", r#"{"name":"new","coe":"swarm","image_id":"i"}"#),
+        server.patch("/v1/clustertemplates/t", rename),
+        server.post("/v1/containers", r#"{"name":"new","image":"i","cluster_uuid":"c"}"#),
+        server.patch("/v1/containers/old", rename),
+    ] {
+        let answer = dry(request).send().await.is(200);
+        assert_eq!((answer.header(DRY), &answer.json()["name"]), (Some("true"), &json!("new")));
+    }
+    dry(server.patch("/v1/clustertemplates/t", &rename.replace("name", "image_id"))).send().await.is(400);
+    assert_eq!(dry(server.ask("DELETE", "/v1/containers/old")).send().await.is(204).header(DRY), Some("true"));
+    for (path, status) in [("/v1/clustertemplates/new", 404), ("/v1/containers/new", 404), ("/v1/containers/old", 200)] {
+        server.get(path).send().await.is(status);
+    }
+    let (caller, template) = (server.get("/v1/caller").send().await.is(200), server.get("/v1/clustertemplates/t").send().await.json());
+    assert_eq!(caller.json(), json!({"user_id": template["user_id"], "project_id": template["project_id"]}));
+}
+
+#[tokio::test]
+async fn a_sequence_builds_on_its_accepted_requests() {
+    let server = with_template().await;
+    let before = everything(&server).await;
+    let container = json!({"name": "a", "image": "i", "cluster_uuid": "c", "ports": [{"container_port": 80, "host_port": 30080}]});
+    let steps = [
+        ("POST", "containers", container.clone(), "could not be found"),
+        ("POST", "clustertemplates", json!({"name": "new", "coe": "swarm", "image_id": "i", "driver": "racks"}), ""),
+        ("POST", "clusters", json!({"name": "c", "cluster_template_id": "new"}), ""),
+        ("POST", "clusters/c/nodegroups", json!({"name": "g", "max_node_count": 2}), ""),
+        ("POST", "clusters/c/actions/resize", json!({"nodegroup": "g", "node_count": 3}), "3"),
+        ("POST", "containers", container.clone(), ""),
+        ("POST", "containers", container.clone(), "30080/tcp is in use"),
+        ("DELETE", "containers/a", Value::Null, ""),
+        ("POST", "containers", container, ""),
+        ("DELETE", "clustertemplates/t", Value::Null, "cannot be part"),
+        ("POST", "dry-runs", json!({"requests": []}), "cannot be part"),
+    ];
+    let requests = steps.each_ref().map(|(method, path, body, _)| json!({"method": method, "path": format!("/v1/{path}"), "body": body}));
+    let ask = || server.post("/v1/dry-runs", &json!({"requests": requests}).to_string()).at("latest");
+    let (allowed, denied) = (ask().send().await.is(200).json(), ask().as_("reader").send().await.is(200).json());
+    for (index, (.., expected)) in steps.iter().enumerate() {
+        let error = allowed["results"][index]["error"].as_str().unwrap_or_default();
+        assert!(error.contains(expected) && error.is_empty() == expected.is_empty(), "{index}: {allowed}");
+        assert!(!expected.is_empty() || denied["results"][index]["error"].as_str().unwrap().contains("policy"), "{index}: {denied}");
+    }
+    assert_eq!(everything(&server).await, before);
+}
+
+#[tokio::test]
 async fn unsupported_dry_run_is_refused_without_effect() {
     let server = with_template().await;
     server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"t"}"#).send().await.is(202);
     let before = everything(&server).await;
     for (method, path, body) in [
         ("DELETE", "/v1/clusters/c", ""),
-        ("POST", "/v1/clustertemplates", r#"{"coe":"swarm","image_id":"i"}"#),
+        ("DELETE", "/v1/clustertemplates/t", ""),
         ("POST", "/v1/nodes", r#"{"type":"virt"}"#),
         ("PATCH", "/v1/certificates/c", ""),
         ("GET", "/v1/clusters", ""),

@@ -24,6 +24,7 @@ use crate::{
     rest::{
         call::Call,
         decode::Fields,
+        dry_run::{self, CreatedOrPreviewed},
         link::{self, Links},
         listing::{Listed, Listing},
         patch::Rules,
@@ -131,7 +132,7 @@ impl Listed for ContainerResponse<'_> {
 }
 
 fn reply<const STATUS: u16>(call: &Call<'_>, container: &Container) -> Result<Reply<ContainerResponse<'static>, STATUS>, Error> {
-    Ok(Reply::json(&ContainerResponse::new(container, &call.base))?.revision(container.revision))
+    Ok(dry_run::mark(call, Reply::json(&ContainerResponse::new(container, &call.base))?.revision(container.revision)))
 }
 
 /// `GET /v1/containers`
@@ -172,13 +173,16 @@ pub(crate) fn declare_execute(fields: &mut Fields) {
 }
 
 /// `POST /v1/containers`
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<ContainerResponse<'static>, 201>, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<CreatedOrPreviewed<ContainerResponse<'static>>, Error> {
     let mut fields = call.fields()?;
     let (cluster, spec) = read_new(&mut fields);
     fields.finish()?;
     let created = operations::create(call, &cluster, spec).await?;
+    if call.options.dry_run {
+        return reply(call, &created.container).map(Either::Right);
+    }
     let href = link::href(&call.base, COLLECTION, created.container.id);
-    Ok(reply(call, &created.container)?.location(&href).replayed(created.replayed))
+    Ok(Either::Left(reply(call, &created.container)?.location(&href).replayed(created.replayed)))
 }
 
 /// `PATCH /v1/containers/{container}`
@@ -199,7 +203,7 @@ pub(crate) async fn rollback(call: &Call<'_>) -> Result<Reply<ContainerResponse<
 /// `DELETE /v1/containers/{container}`: responds when the container is gone, or when the wait times out.
 pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
     let acted = operations::act(call, call.param(0), Kind::ContainerDelete, "container:delete").await?;
-    Ok(Reply::nothing().replayed(acted.replayed))
+    Ok(dry_run::mark(call, Reply::nothing().replayed(acted.replayed)))
 }
 
 #[derive(Serialize, JsonSchema)]

@@ -25,6 +25,7 @@ use crate::{
     error::Error,
     rest::{
         call::{Applied, Call, ident, require_one},
+        dry_run,
         memory::estimate,
         page::{Key, Pager, Row},
     },
@@ -138,6 +139,9 @@ pub(super) async fn create(call: &Call<'_>, cluster: &str, mut spec: ContainerSp
             break applied;
         }
         let command = new_container(call, &*reading.view, cluster, spec.clone())?;
+        if call.options.dry_run {
+            return previewed(call, &reading, Command::ContainerCreate(command));
+        }
         drop(reading);
         match call.write(Command::ContainerCreate(command)).await {
             // The cluster's data key has changed.
@@ -178,11 +182,20 @@ pub(super) fn encrypt_spec(
 
 /// Reads the container after a write.
 pub(super) async fn read_back(call: &Call<'_>, applied: &Applied) -> Result<WriteResult, Error> {
-    let reading = call.read_after(applied.index).await?;
-    let container = query::by_id(&*reading.view, ContainerId::new(applied.object()))?;
+    result(call, &*call.read_after(applied.index).await?.view, applied)
+}
+
+/// Returns the container as `command` would leave it.
+pub(super) fn previewed(call: &Call<'_>, reading: &raft::Reading, command: Command) -> Result<WriteResult, Error> {
+    let (done, state) = dry_run::preview(call, &*reading.view, reading, command)?;
+    result(call, &state, &Applied { done, index: reading.index, replayed: false, wall_ms: None })
+}
+
+fn result(call: &Call<'_>, view: &dyn View, applied: &Applied) -> Result<WriteResult, Error> {
+    let container = query::by_id(view, ContainerId::new(applied.object()))?;
     let gone = || Error::missing("the container was created but has since been deleted").replayed(applied.replayed);
-    let mut container = encrypt::decrypted(call, &*reading.view, container.ok_or_else(gone)?)?;
-    host::locate(&*reading.view, std::slice::from_mut(&mut container))?;
+    let mut container = encrypt::decrypted(call, view, container.ok_or_else(gone)?)?;
+    host::locate(view, std::slice::from_mut(&mut container))?;
     Ok(WriteResult { container, replayed: applied.replayed })
 }
 
@@ -193,7 +206,6 @@ async fn accept(call: &Call<'_>, name: &str, kind: Kind, command: Option<String>
         return Ok(applied);
     }
     let container = find(call, &*reading.view, name, rule)?;
-    drop(reading);
     call.check_revision(container.revision)?;
     let act = ContainerAct {
         id: container.id,
@@ -202,6 +214,11 @@ async fn accept(call: &Call<'_>, name: &str, kind: Kind, command: Option<String>
         timeout_ms: defaults::CONTAINER_ACT_TIMEOUT_MS,
         command,
     };
+    if call.options.dry_run {
+        let (done, _) = dry_run::preview(call, &*reading.view, &reading, Command::ContainerAct(act))?;
+        return Ok(Applied { done, index: reading.index, replayed: false, wall_ms: None });
+    }
+    drop(reading);
     call.write(Command::ContainerAct(act)).await
 }
 
@@ -210,7 +227,7 @@ pub(super) async fn act(call: &Call<'_>, name: &str, kind: Kind, rule: &str) -> 
     call.allow_any(rule)?;
     let changes = call.app.handle.changes();
     let applied = accept(call, name, kind, None, rule).await?;
-    let operation = applied.operation();
+    let operation = applied.operation().filter(|_| !call.options.dry_run);
     let ended = match operation {
         Some(operation) => match outcome::wait(call, changes, OperationId::new(operation)).await {
             // A deletion removes the container together with its operations.

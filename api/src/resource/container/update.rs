@@ -10,7 +10,7 @@ use model::{
 
 use super::{
     host,
-    operations::{WriteResult, encrypt_spec, find, read_back},
+    operations::{WriteResult, encrypt_spec, find, previewed, read_back},
     spec::registry_host,
 };
 use crate::{encrypt, error::Error, rest::call::Call};
@@ -124,6 +124,9 @@ pub(super) async fn store(
             let old = encrypt::decrypted(call, &*reading.view, stored.clone())?;
             command(call, &*reading.view, stored, &old, change(&old)?)?
         };
+        if call.options.dry_run {
+            return previewed(call, &reading, command);
+        }
         drop(reading);
         match call.write(command).await {
             Ok(applied) => return read_back(call, &applied).await,

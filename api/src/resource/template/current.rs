@@ -12,9 +12,10 @@ use crate::{
     error::Error,
     rest::{
         call::Call,
+        dry_run::{self, CreatedOrPreviewed},
         link,
         listing::{Listed, Listing},
-        reply::{NoContent, Reply},
+        reply::{Either, NoContent, Reply},
         time::Timestamp,
     },
 };
@@ -56,7 +57,7 @@ impl Listed for TemplateResponse<'_> {
 }
 
 fn reply<const STATUS: u16>(call: &Call<'_>, template: &Template) -> Result<Reply<TemplateResponse<'static>, STATUS>, Error> {
-    Ok(Reply::json(&TemplateResponse::new(template, &call.base))?.revision(template.revision))
+    Ok(dry_run::mark(call, Reply::json(&TemplateResponse::new(template, &call.base))?.revision(template.revision)))
 }
 
 async fn listing(call: &Call<'_>, rule: &str) -> Result<Reply<Listing<TemplateResponse<'static>>>, Error> {
@@ -81,11 +82,14 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<TemplateResponse<'stat
 }
 
 /// `POST /v1/clustertemplates`
-pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<TemplateResponse<'static>, 201>, Error> {
+pub(crate) async fn create(call: &Call<'_>) -> Result<CreatedOrPreviewed<TemplateResponse<'static>>, Error> {
     let request = common::read_new(&call.body)?;
     let created = operations::create(call, request.id, request.spec, "template").await?;
+    if call.options.dry_run {
+        return reply(call, &created.template).map(Either::Right);
+    }
     let href = link::href(&call.base, COLLECTION, created.template.id);
-    Ok(reply(call, &created.template)?.location(&href).replayed(created.replayed))
+    Ok(Either::Left(reply(call, &created.template)?.location(&href).replayed(created.replayed)))
 }
 
 /// `PATCH /v1/clustertemplates/{template}`

@@ -15,6 +15,7 @@ use crate::{
     resource::cluster::{admission, driver},
     rest::{
         call::{Applied, Call, ident, require_one},
+        dry_run,
         page::Pager,
     },
 };
@@ -81,6 +82,7 @@ fn check_network_driver(call: &Call<'_>, spec: &TemplateSpec) -> Result<(), Erro
 /// Checks the labels and the drivers of a new template.
 pub(super) async fn validate_new(call: &Call<'_>, spec: &TemplateSpec) -> Result<(), Error> {
     admission::validate_labels(&spec.labels)?;
+    admission::advise_on_template(call, spec, &labels::Labels::new());
     check_network_driver(call, spec)?;
     if let Some(driver) = &spec.driver {
         driver::check_exists(call, &*call.read().await?.view, driver)?;
@@ -107,6 +109,9 @@ pub(super) async fn create(call: &Call<'_>, id: Option<Uuid>, mut spec: Template
     }
     let id = TemplateId::new(id.unwrap_or_else(|| call.uuid()));
     let command = TemplateCreate { id, spec: spec.clone() };
+    if call.options.dry_run {
+        return previewed(call, &call.read_newest().await?, id, Command::TemplateCreate(command));
+    }
     let applied = call.write(Command::TemplateCreate(command)).await?;
     let Some(created_ms) = applied.wall_ms else { return read_back(call, &applied, None).await };
     let template = Template {
@@ -141,6 +146,7 @@ pub(super) async fn update(
         let mut spec = change(&template.spec)?;
         if spec.labels != template.spec.labels {
             admission::validate_labels(&spec.labels)?;
+            admission::advise_on_template(call, &spec, &template.spec.labels);
         }
         if (&spec.coe, &spec.network_driver) != (&template.spec.coe, &template.spec.network_driver) {
             check_network_driver(call, &spec)?;
@@ -157,6 +163,9 @@ pub(super) async fn update(
         }
         lookup::template(call, &mut spec, Some(&template.spec)).await?;
         let command = TemplateUpdate { id: template.id, expected_revision: template.revision, spec: spec.clone() };
+        if call.options.dry_run {
+            return previewed(call, &call.read_newest().await?, template.id, Command::TemplateUpdate(command));
+        }
         match call.write(Command::TemplateUpdate(command)).await {
             Ok(applied) => {
                 let changed = Template { revision: applied.done.revision, spec, updated_ms: applied.wall_ms, ..template };
@@ -182,6 +191,13 @@ pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<bool, Error> {
     let expected_revision = call.bound_revision(template.revision)?;
     let applied = call.write(Command::TemplateDelete(TemplateDelete { id: template.id, expected_revision })).await?;
     Ok(applied.replayed)
+}
+
+/// Returns the template as `command` would leave it.
+fn previewed(call: &Call<'_>, reading: &raft::Reading, id: TemplateId, command: Command) -> Result<WriteResult, Error> {
+    let (_, state) = dry_run::preview(call, &*reading.view, reading, command)?;
+    let template = query::by_id(&state, id)?.ok_or_else(|| Error::internal("a dry run produced no template"))?;
+    Ok(WriteResult { template, replayed: false })
 }
 
 /// Reads the template after a write. If another request has changed or deleted it since, returns `written` instead; a replay always gets
