@@ -16,8 +16,8 @@ use crate::{
 };
 
 impl Pass<'_> {
-    /// Returns the cluster, which is null if it is only planned, and its template.
-    pub(super) fn cluster(&mut self, entry: &Entry) -> Result<(Value, Value), Error> {
+    /// Returns the cluster, which may be [only planned](super::project::is_planned).
+    pub(super) fn cluster(&mut self, entry: &Entry) -> Result<Value, Error> {
         let (api, mut live) = (&self.client.api, self.settled(named(&self.project.clusters, entry.name())?)?);
         self.note_problem(&live);
         self.line = entry.line(TEMPLATE_ID);
@@ -27,27 +27,26 @@ impl Pass<'_> {
         if template.is_null() && live[TEMPLATE_ID] != reference {
             return Err(Error::Refused(format!("template {reference:?} is not in the file, not in the project and not public")));
         }
-        let is_pending = template["name"].as_str().is_some_and(|name| self.pending_templates.contains(name));
+        self.parent = format!("template {}", template["name"].as_str().unwrap_or_default());
         if live.is_null() {
-            return Ok((self.create_cluster(entry, &template, is_pending)?, template));
+            return self.create_cluster(entry, &template);
         }
         self.refuse_fixed(CLUSTER, entry, &live)?;
-        if !template.is_null() && template["uuid"] != live[TEMPLATE_ID] {
+        let is_upgraded = !template.is_null() && template["uuid"] != live[TEMPLATE_ID];
+        if is_upgraded {
             let old = self.project.template(api, &inline(&live[TEMPLATE_ID]))?;
             let shown = if old["name"] == template["name"] { "uuid" } else { "name" };
             self.show(entry, TEMPLATE_ID, &old[shown], &entry.value[TEMPLATE_ID]);
-            if !old.is_null() && old["coe"] != template["coe"] {
-                return Err(Error::Refused("its coe cannot be changed".to_owned()));
-            }
-            if !is_pending {
-                let body = json!({"cluster_template": template["uuid"]});
-                live = self.submit(&live, |id| Ok(Request::new(Method::POST, &["clusters", id, "actions", "upgrade"])?.json(body)))?;
-            }
+            let body = json!({"cluster_template": template["uuid"]});
+            live = self.submit(&live, |id| Ok(Request::new(Method::POST, &["clusters", id, "actions", "upgrade"])?.json(body)))?;
         }
-        if let Some(changes) = self.changes(CLUSTER, Change::Patch, entry, &live) {
+        // A patch has all labels, and the inherited ones are known only after the upgrade.
+        if let Some(changes) = self.changes(CLUSTER, Change::Patch, entry, &live)
+            && !(self.is_dry() && is_upgraded && changes["labels"].is_object())
+        {
             self.submit(&live, |id| patch(&["clusters", id], &changes))?;
         }
-        Ok((live, template))
+        Ok(live)
     }
 
     /// Waits for a change in progress, such as that of an interrupted run.
@@ -67,14 +66,14 @@ impl Pass<'_> {
         Ok(live)
     }
 
-    fn create_cluster(&mut self, entry: &Entry, template: &Value, is_pending: bool) -> Result<Value, Error> {
+    fn create_cluster(&mut self, entry: &Entry, template: &Value) -> Result<Value, Error> {
         self.line = entry.node.line;
         let (api, mut body) = (&self.client.api, self.creation(entry, &[])?);
         body[TEMPLATE_ID] = template["uuid"].clone();
         body["merge_labels"] = (body["merge_labels"] != false).into();
         let request = Request::new(Method::POST, &["clusters"])?.json(body);
-        if self.is_dry() {
-            return if is_pending { Ok(Value::Null) } else { self.dry_run(request).map(|_| Value::Null) };
+        if self.defer(&request) {
+            return Ok(json!({"uuid": entry.name()}));
         }
         let created = Resolved { name: printable(entry.name()), index: 0, ..self.client.resolve(&request)? };
         Progress::new(api, &created, self.flags.timeout).of_request(&request)?;

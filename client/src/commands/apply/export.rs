@@ -46,7 +46,7 @@ fn retain(object: &mut Value, keep: impl Fn(&str, &Value) -> bool) {
     object.as_object_mut().into_iter().for_each(|fields| fields.retain(|key, value| keep(key, value)));
 }
 
-/// Leaves out what is inherited, so that the file does not undo an upgrade.
+/// Leaves out inherited values, so that the file does not undo an upgrade.
 fn own(fields: &[Field], live: &Value, parent: &Value) -> Value {
     let mut object = declared(fields, live);
     if live["labels_skipped"] == json!({}) {

@@ -1,7 +1,8 @@
 //! `jeroboam apply` and `jeroboam export`
 //!
-//! The same code passes over the file twice: first with dry runs, for the plan and the mistakes, and then with real requests.
+//! The same code passes over the file twice: first it collects the requests for a dry run, and then it sends them.
 
+mod check;
 mod cluster;
 mod container;
 mod diff;

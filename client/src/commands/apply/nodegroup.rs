@@ -1,7 +1,5 @@
 //! Applies a cluster's node groups.
 
-use std::ops::RangeInclusive;
-
 use http::Method;
 use serde_json::{Value, json};
 
@@ -9,25 +7,28 @@ use super::{
     diff::entries,
     format::{Change, DEFAULT_GROUP_FIELDS, DEFAULT_GROUPS, DEFAULT_WORKER, GROUP},
     pass::{Pass, patch},
-    project::{self, named, uuid},
+    project::{self, is_planned, named, uuid},
     read::Entry,
 };
 use crate::{Error, api::Request, commands::render::inline};
 
 const GROUPS: &str = "nodegroups";
 
-/// Returns a group's size and bounds after a change.
-fn size(live: &Value, change: &Value) -> (u64, RangeInclusive<u64>) {
-    let number = |name: &str, default| change[name].as_u64().or(live[name].as_u64()).unwrap_or(default);
-    (number("node_count", 1), number("min_node_count", 0)..=number("max_node_count", u64::MAX))
+/// Returns the bound of a group that excludes a size. A maximum of 0 is none.
+fn excluding_bound(live: &Value, count: Option<u64>) -> Option<&'static str> {
+    if count < live["min_node_count"].as_u64() {
+        return Some("min_node_count");
+    }
+    live["max_node_count"].as_u64().filter(|max| *max != 0 && count > Some(*max)).map(|_| "max_node_count")
 }
 
 impl Pass<'_> {
     pub(super) fn groups(&mut self, parent: &Entry, cluster: &Value) -> Result<(), Error> {
-        let planned = |(name, count): (&str, &str)| json!({"name": name, "node_count": parent.value[count]});
-        let groups = match cluster {
-            Value::Null => DEFAULT_GROUPS.into_iter().zip(["master_count", "node_count"]).map(planned).collect(),
-            _ => project::groups(&self.client.api, cluster)?,
+        let planned = |(name, count): (&str, &str)| json!({"uuid": name, "name": name, "node_count": parent.value[count]});
+        let groups = if is_planned(cluster) {
+            DEFAULT_GROUPS.into_iter().zip(["master_count", "node_count"]).map(planned).collect()
+        } else {
+            project::groups(&self.client.api, cluster)?
         };
         let mut wanted = parent.children(GROUPS);
         if !parent.value["node_count"].is_null() && wanted.iter().all(|entry| entry.name() != DEFAULT_WORKER) {
@@ -61,11 +62,6 @@ impl Pass<'_> {
 
     fn group(&mut self, entry: &Entry, cluster: &Value, live: &Value) -> Result<(), Error> {
         self.note_problem(live);
-        let (count, bounds) = size(live, &entry.value);
-        if !bounds.contains(&count) {
-            self.line = entry.line("node_count");
-            return Err(Error::Refused(format!("node_count is {count}, which is not between min_node_count and max_node_count")));
-        }
         if live.is_null() {
             let mut body = self.creation(entry, &[])?;
             body["merge_labels"] = (body["merge_labels"] != false).into();
@@ -76,21 +72,16 @@ impl Pass<'_> {
         if let Some(changes) = self.changes(GROUP, Change::Patch, entry, live) {
             update(self, &changes)?;
         }
-        // The size must be within the bounds after each request. A request that depends on an earlier one has no dry run.
-        let (old_count, old_bounds) = size(live, &Value::Null);
+        // The size must be within the bounds after each request.
         if self.changes(GROUP, Change::Resize, entry, live).is_some() {
-            if !old_bounds.contains(&count) {
-                let bound = if count < *old_bounds.start() { "min_node_count" } else { "max_node_count" };
+            let count = entry.value["node_count"].as_u64();
+            if let Some(bound) = excluding_bound(live, count).filter(|bound| !entry.value[*bound].is_null()) {
                 update(self, &json!({bound: entry.value[bound]}))?;
             }
-            if !self.is_dry() || old_bounds.contains(&count) {
-                let body = json!({"node_count": count, "nodegroup": live["uuid"]});
-                self.submit(cluster, |id| Ok(Request::new(Method::POST, &["clusters", id, "actions", "resize"])?.json(body)))?;
-            }
+            let body = json!({"node_count": count, "nodegroup": live["uuid"]});
+            self.submit(cluster, |id| Ok(Request::new(Method::POST, &["clusters", id, "actions", "resize"])?.json(body)))?;
         }
-        if let Some(changes) = self.changes(GROUP, Change::Bounds, entry, live)
-            && (!self.is_dry() || bounds.contains(&old_count))
-        {
+        if let Some(changes) = self.changes(GROUP, Change::Bounds, entry, live) {
             update(self, &changes)?;
         }
         Ok(())

@@ -1,12 +1,14 @@
 //! One pass over the file, and the steps that all kinds of object share.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use http::Method;
 use serde_json::{Value, json};
 
 use super::{
-    Apply, diff,
+    Apply,
+    check::{self, Step},
+    diff,
     format::{Change, Field},
     project::{self, Project, uuid},
     read::{Entry, Mistake},
@@ -14,7 +16,7 @@ use super::{
 use crate::{
     Error,
     api::Request,
-    commands::{Client, progress::Progress, render::inline},
+    commands::{Client, progress::Progress},
 };
 
 #[derive(Default)]
@@ -32,13 +34,16 @@ pub(super) struct Pass<'a> {
     pub(super) client: &'a Client,
     pub(super) flags: &'a Apply,
     pub(super) project: Project,
-    /// The names of the templates whose change is only planned, so that a dry run would not see it.
-    pub(super) pending_templates: BTreeSet<String>,
+    /// The requests of a dry pass.
+    steps: Vec<Step>,
+    /// The subject of the current object's template or cluster.
+    pub(super) parent: String,
     /// The plan that this pass carries out. Without one, it changes nothing.
     approved: Option<&'a Report>,
     report: Report,
     /// The current object, as in `cluster web`.
     subject: String,
+    entry: Entry,
     /// The line that an error is about.
     pub(super) line: usize,
     has_heading: bool,
@@ -52,18 +57,30 @@ pub(super) fn patch(path: &[&str], changes: &Value) -> Result<Request, Error> {
 
 impl<'a> Pass<'a> {
     pub(super) fn run(client: &'a Client, flags: &'a Apply, file: &Entry, approved: Option<&'a Report>) -> Result<Report, Error> {
-        let (project, pending_templates, report) = (Project::read(&client.api)?, BTreeSet::new(), Report::default());
-        let mut pass =
-            Self { client, flags, project, pending_templates, approved, report, subject: String::new(), line: 1, has_heading: false };
+        let mut pass = Self {
+            client,
+            flags,
+            project: Project::read(&client.api)?,
+            steps: Vec::new(),
+            parent: String::new(),
+            approved,
+            report: Report::default(),
+            subject: String::new(),
+            entry: file.clone(),
+            line: 1,
+            has_heading: false,
+        };
         for entry in file.children("templates") {
             pass.visit(format!("template {}", entry.name()), &entry, |pass| pass.template(&entry))?;
         }
         for entry in file.children("clusters") {
-            if let Some((cluster, template)) = pass.visit(format!("cluster {}", entry.name()), &entry, |pass| pass.cluster(&entry))? {
+            if let Some(cluster) = pass.visit(format!("cluster {}", entry.name()), &entry, |pass| pass.cluster(&entry))? {
+                pass.parent.clone_from(&pass.subject);
                 pass.groups(&entry, &cluster)?;
-                pass.containers(&entry, &cluster, &template)?;
+                pass.containers(&entry, &cluster)?;
             }
         }
+        check::run(&client.api, &pass.steps, &mut pass.report)?;
         Ok(pass.report)
     }
 
@@ -78,7 +95,7 @@ impl<'a> Pass<'a> {
         entry: &Entry,
         work: impl FnOnce(&mut Self) -> Result<T, Error>,
     ) -> Result<Option<T>, Error> {
-        (self.subject, self.line, self.has_heading) = (subject, entry.node.line, false);
+        (self.subject, self.entry, self.line, self.has_heading) = (subject, entry.clone(), entry.node.line, false);
         let mistake = match work(self) {
             Err(Error::Refused(cause) | Error::Usage(cause)) => (self.line, format!("{}: {cause}", self.subject)),
             result => return result.map(Some),
@@ -138,28 +155,26 @@ impl<'a> Pass<'a> {
         self.approved.is_none_or(|plan| plan.deletions.contains_key(uuid(live)))
     }
 
-    /// Shows a request's effect on servers, and returns the cluster that would result.
-    pub(super) fn dry_run(&mut self, request: Request) -> Result<Value, Error> {
-        let response = self.client.api.send(&request.dry_run())?.body;
-        let mut counts = BTreeMap::<_, usize>::new();
-        for server in response["plan"]["servers"].as_array().into_iter().flatten() {
-            *counts.entry(inline(&server["action"])).or_default() += 1;
+    /// In a dry pass, keeps a request for the check at the end, and returns true.
+    pub(super) fn defer(&mut self, request: &Request) -> bool {
+        if self.is_dry() {
+            self.steps.push(Step {
+                request: request.to_step(),
+                subject: self.subject.clone(),
+                parent: self.parent.clone(),
+                entry: self.entry.clone(),
+                line: self.line,
+                position: self.report.diff.len(),
+            });
         }
-        self.report.diff.extend(counts.iter().map(|(action, count)| format!("#     servers to {action}: {count}")));
-        if response["plan"]["api_pause"] == true {
-            self.report.diff.push("#     the cluster's API stops for some minutes".to_owned());
-        }
-        Ok(response["cluster"].clone())
+        self.is_dry()
     }
 
-    /// Changes a cluster or its groups, waits, and returns the cluster. A cluster that is only planned is null, and has no dry runs.
+    /// Changes a cluster or its groups, waits, and returns the cluster.
     pub(super) fn submit(&mut self, cluster: &Value, request: impl FnOnce(&str) -> Result<Request, Error>) -> Result<Value, Error> {
-        if cluster.is_null() {
-            return Ok(Value::Null);
-        }
         let (api, request) = (&self.client.api, request(uuid(cluster))?);
-        if self.is_dry() {
-            return self.dry_run(request);
+        if self.defer(&request) {
+            return Ok(cluster.clone());
         }
         let resolved = self.client.cluster(uuid(cluster))?;
         api.send(&request)?;

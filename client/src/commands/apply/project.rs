@@ -20,6 +20,11 @@ pub(super) fn uuid(object: &Value) -> &str {
     object["uuid"].as_str().unwrap_or_default()
 }
 
+/// Whether the plan has yet to create this cluster. Its name then stands for its UUID.
+pub(super) fn is_planned(cluster: &Value) -> bool {
+    cluster["status"].is_null()
+}
+
 /// Returns the only object of a name, or null if there is none.
 pub(super) fn named(objects: &[Value], name: &str) -> Result<Value, Error> {
     let found = Vec::from_iter(objects.iter().filter(|object| object["name"] == name));
@@ -32,7 +37,10 @@ pub(super) fn named(objects: &[Value], name: &str) -> Result<Value, Error> {
 
 impl Project {
     pub(super) fn read(api: &Api) -> Result<Self, Error> {
-        let id = api.project_id()?;
+        let id = api.send(&Request::get(&["caller"])?)?.body["project_id"].clone();
+        if id.is_null() {
+            return Err(Error::Usage("the login has no project; log in to one".to_owned()));
+        }
         let is_own = |object: &Value| object["project_id"] == id;
         let (templates, mut public_templates): (Vec<_>, _) =
             api.list(&Request::get(&[TEMPLATES])?, TEMPLATES)?.into_iter().partition(is_own);
@@ -70,7 +78,7 @@ pub(super) fn containers(api: &Api, cluster: &Value) -> Result<Vec<Value>, Error
     Ok(rows)
 }
 
-/// Returns what is wrong with a cluster, a node group or a container.
+/// Returns the problem of a cluster, a node group or a container.
 pub(super) fn problem(object: &Value) -> Option<String> {
     let status = object["status"].as_str()?;
     if let Some(cause) = object["problem"]["cause"].as_str() {

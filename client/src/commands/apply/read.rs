@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use super::format::{FILE, Field, Type};
 
-/// A line, and what is wrong there.
+/// A line, and the cause of the mistake there.
 pub(super) type Mistake = (usize, String);
 
 /// An object of the file.
@@ -87,7 +87,8 @@ impl Reader<'_> {
         let mut ends = text.chars().next().into_iter().chain(text.chars().last().filter(|last| last.is_whitespace()));
         if let Some(hint) = ends.find_map(|end| Some(input::syntax_hint(&end.to_string())).filter(|hint| !hint.is_empty())) {
             let line = self.text.lines().nth(node.line.saturating_sub(1)).unwrap_or_default();
-            if line.contains(&format!(" {text}")) {
+            let quoted = [format!("'{text}'"), Value::from(text).to_string(), super::write::json(&text.into())];
+            if line.contains(&format!(" {text}")) && !quoted.iter().any(|quoted| line.contains(quoted)) {
                 return Err(format!("starts or ends with an unexpected character{hint}, or put the value in quotes"));
             }
         }
@@ -139,6 +140,11 @@ impl Reader<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_quoted_value_may_also_be_a_part_of_its_neighbor() {
+        assert_eq!(file(r#"{"clusters": [{"name": "a “b", "keypair": "“b"}]}"#).unwrap().value["clusters"][0]["keypair"], "“b");
+    }
 
     #[test]
     fn a_mistake_is_named_with_its_line() {

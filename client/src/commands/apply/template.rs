@@ -12,31 +12,33 @@ use super::{
 };
 use crate::{Error, api::Request, commands::template::TEMPLATES};
 
+/// Later dry runs cannot refer to a new template by its name, which a public one may have too.
+#[expect(clippy::disallowed_methods, reason = "no simulation runs the client")]
+fn new_id() -> String {
+    ::uuid::Uuid::new_v4().to_string()
+}
+
 impl Pass<'_> {
     pub(super) fn template(&mut self, entry: &Entry) -> Result<(), Error> {
         let (api, mut live) = (&self.client.api, named(&self.project.templates, entry.name())?);
         let mut requests = Vec::new();
         if live.is_null() {
-            requests.push(Request::new(Method::POST, &[TEMPLATES])?.json(self.creation(entry, &["coe", "image_id"])?));
+            live = self.creation(entry, &["coe", "image_id"])?;
+            live["uuid"] = new_id().into();
+            requests.push((self.line, Request::new(Method::POST, &[TEMPLATES])?.json(live.clone())));
         } else if let Some(changes) = self.changes(TEMPLATE, Change::Patch, entry, &live) {
+            // A template in use takes one field at a time.
             if self.project.clusters.iter().any(|cluster| cluster[TEMPLATE_ID] == live["uuid"]) {
-                // The API has no dry run for this rule, and takes one field at a time.
                 for (name, new) in entries(&changes) {
-                    if !matches!((name, new.as_bool()), ("tags" | "hidden", _) | ("public", Some(true))) {
-                        self.line = entry.line(name);
-                        return Err(Error::Refused(format!("{name} cannot be changed while a cluster uses it; give it a new name")));
-                    }
-                    requests.push(patch(&[TEMPLATES, uuid(&live)], &json!({name: new}))?);
+                    requests.push((entry.line(name), patch(&[TEMPLATES, uuid(&live)], &json!({name: new}))?));
                 }
             } else {
-                requests.push(patch(&[TEMPLATES, uuid(&live)], &changes)?);
+                requests.push((self.line, patch(&[TEMPLATES, uuid(&live)], &changes)?));
             }
         }
-        for request in requests {
-            if self.is_dry() {
-                self.pending_templates.insert(entry.name().to_owned());
-                entries(&entry.value).for_each(|(name, value)| live[name] = value.clone());
-            } else {
+        for (line, request) in requests {
+            self.line = line;
+            if !self.defer(&request) {
                 live = api.send(&request)?.body;
             }
         }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// Also escapes what a YAML reader or a terminal would not take as it is.
+/// Also escapes the characters that a YAML reader or a terminal would interpret.
 pub(super) fn json(value: &Value) -> String {
     let is_unsafe = |char: char| {
         char.is_control() || matches!(char, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
