@@ -31,6 +31,7 @@ const PROBES: &[(&str, &str)] = &[
     ("python3-dev", "python3-config"),
     ("qemu-utils", "qemu-img"),
     ("rabbitmq-server", "/usr/lib/rabbitmq"),
+    ("redis-tools", "redis-check-rdb"),
     ("systemd", "/lib/systemd/systemd"),
 ];
 
