@@ -109,3 +109,22 @@ export function listedNames(page) {
 export function statusIs(page, status) {
   return page.locator('.title').getByText(status, { exact: true }).waitFor();
 }
+
+/** @param {Page} page */
+export function storedToken(page) {
+  return page.evaluate(() => JSON.parse(sessionStorage.getItem('jeroboam.login') ?? '').token);
+}
+
+/**
+ * Checks that no part of the page needs horizontal scrolling, and that no text has become markup.
+ * @param {Page} page
+ */
+export async function assertLayout(page) {
+  const overflowing = await page.locator('html, dialog, .scroll').evaluateAll((all) => all.filter((part) => part.scrollWidth > part.clientWidth).length);
+  assert.deepEqual([overflowing, await page.locator('img:not(.brand img)').count(), await page.evaluate(() => 'injected' in window)], [0, 0, false]);
+}
+
+/** @param {import('playwright-core').Locator} part */
+export async function assertOnFirstScreen(part) {
+  assert.ok(await part.evaluate((element) => element.getBoundingClientRect().bottom + scrollY < innerHeight), `${part} needs scrolling`);
+}

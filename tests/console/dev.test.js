@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { after, test } from 'node:test';
-import { button, confirm, launchBrowser, logIn, openConsole, region, statusIs, submit, visit } from './browser.js';
+import { assertLayout, assertOnFirstScreen, button, confirm, launchBrowser, logIn, openConsole, region, statusIs, submit, visit } from './browser.js';
 import { MARKUP, PATIENCE_MS, setting } from './members.js';
 
 /** @import { Page } from 'playwright-core' */
@@ -44,15 +44,6 @@ async function startServer(t) {
   });
   const [line] = await once(createInterface(server.stdout), 'line', { signal: AbortSignal.timeout(PATIENCE_MS) });
   return JSON.parse(line);
-}
-
-/**
- * Checks that no part of the page needs horizontal scrolling, and that no text has become markup.
- * @param {Page} page
- */
-async function assertLayout(page) {
-  const overflowing = await page.locator('html, dialog, .scroll').evaluateAll((all) => all.filter((part) => part.scrollWidth > part.clientWidth).length);
-  assert.deepEqual([overflowing, await page.locator('img:not(.brand img)').count(), await page.evaluate(() => 'injected' in window)], [0, 0, false]);
 }
 
 /**
@@ -215,13 +206,13 @@ for (const width of [1280, 375]) {
     await logs.getByText(/^\d{4}-\d\d-\d\dT\S+ id /).waitFor();
 
     await visit(page, '/overview');
-    const box = await problems.getByRole('listitem').filter({ hasText: /no database.*What to do/s }).boundingBox();
-    assert.ok(box && box.y + box.height < 800, 'the cause and the remedy need no scrolling');
+    await assertOnFirstScreen(problems.getByRole('listitem').filter({ hasText: /no database.*What to do/s }));
     await assertLayout(page);
     await problems.getByRole('link', { name: 'sick' }).click();
     await page.getByRole('alert').getByText('no database').waitFor();
     await page.getByRole('link', { name: 'Its cluster' }).click();
     await region(page, 'Containers').getByRole('row', { name: 'no database' }).locator('.badge.warn', { hasText: 'Unhealthy' }).waitFor();
+    await region(page, 'Events').getByRole('row', { name: /container.observed Warning.* sick .*no database/ }).first().waitFor();
     await assertLayout(page);
 
     await button(page, 'Run container').click();

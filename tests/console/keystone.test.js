@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { button, connectionIs, launchBrowser, logIn, openConsole, submit, visit } from './browser.js';
+import { button, connectionIs, launchBrowser, logIn, openConsole, storedToken, submit, visit } from './browser.js';
 import { Group, setting } from './members.js';
 
 const [url, adminPassword] = [setting('JEROBOAM_TEST_KEYSTONE'), setting('JEROBOAM_TEST_KEYSTONE_PASSWORD')];
@@ -38,11 +38,6 @@ async function issueToken(user, secret) {
 /** @param {string} subject */
 async function isValid(subject) {
   return (await keystone('HEAD', '/auth/tokens', { subject })).ok;
-}
-
-/** @param {import('playwright-core').Page} page */
-function storedToken(page) {
-  return page.evaluate(() => JSON.parse(sessionStorage.getItem('jeroboam.login') ?? '').token);
 }
 
 before(async () => {

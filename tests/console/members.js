@@ -33,13 +33,13 @@ export function setting(name) {
 
 /**
  * Polls until `check` returns a truthy value.
- * @param {string} what
+ * @param {string} condition
  * @param {() => Promise<unknown>} check
  */
-export async function until(what, check, limitMs = PATIENCE_MS) {
+export async function until(condition, check, limitMs = PATIENCE_MS) {
   const deadline = performance.now() + limitMs;
   while (!(await check())) {
-    assert.ok(performance.now() < deadline, `timed out waiting until ${what}`);
+    assert.ok(performance.now() < deadline, `timed out waiting until ${condition}`);
     await sleep(250);
   }
 }

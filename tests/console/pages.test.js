@@ -50,6 +50,18 @@ test('a token logs in, survives a reload, and is forgotten at logout', async (t)
   assert.equal(await page.evaluate(() => sessionStorage.length + localStorage.length), 0);
 });
 
+test('the page loads again after a file was lost, but not forever', async (t) => {
+  const page = await loggedIn(t, 'blue-token');
+  for (const file of ['dom.js', 'console.css']) {
+    await page.route(`**/${file}`, (route) => route.abort(), { times: 1 });
+    await Promise.all([page.waitForResponse(`**/${file}`), page.reload()]);
+    await connectionIs(page, 'Live');
+  }
+  await page.route('**/main.js', (route) => route.abort());
+  await page.reload();
+  await page.getByText('files could not be loaded').waitFor();
+});
+
 test('the member serves the pinned xterm.js unchanged, with its license', async () => {
   for (const [served, original] of [['xterm.mjs', 'lib/xterm.mjs'], ['xterm-LICENSE.txt', 'LICENSE']]) {
     const text = await (await fetch(`${group.member(1).url}/console/assets/${served}`)).text();
@@ -67,6 +79,7 @@ test('a cluster is created, resized and deleted', async (t) => {
   const nodes = region(page, 'Nodes').locator('tbody tr');
   await until('three nodes are shown', async () => (await nodes.count()) === 3);
   await region(page, 'Events').getByText('cluster.created').waitFor();
+  await region(page, 'Events').getByRole('row', { name: /operation.ended.* web .*cluster.create/ }).waitFor();
 
   await button(page, 'Resize').click();
   await submit(page, { Nodes: '4' });
@@ -166,7 +179,7 @@ test('the first page names nodes that are not ready, and never takes a partial r
   const [model] = (await group.call('blue-token', 'GET', '/v1/clusters/detail')).clusters;
   /** @type {(response: {json?: unknown, status?: number}, ...texts: string[]) => Promise<void>} */
   const expectFor = async (response, ...texts) => {
-    await page.route('**/v1/clusters/detail?*limit=201', (route) => route.fulfill(response));
+    await page.route('**/v1/clusters/detail?problem=true*', (route) => route.fulfill(response));
     await page.reload();
     for (const text of texts) await problems.getByText(text).waitFor();
     assert.equal(await problems.getByText('None reported').count(), Number(texts.includes('None reported')));
@@ -176,7 +189,7 @@ test('the first page names nodes that are not ready, and never takes a partial r
   await expectFor(health('UNHEALTHY', { api: 'ok', 'fine.Ready': 'True', [`${MARKUP}.Ready`]: 'False' }), `1 node not ready: ${MARKUP}`, 'Reboot or replace');
   await expectFor(health('UNKNOWN', { api: 'connection refused' }), 'api: connection refused', 'masters are running');
   await expectFor({ json: { clusters: [model], next: 'more' } }, 'Not fully checked', 'Only the newest');
-  await expectFor({ status: 403, json: {} }, 'clusters could not be read');
+  await expectFor({ status: 403, json: {} }, 'clusters with a problem could not be read');
   await expectFor(health('HEALTHY', { api: 'ok', 'warning.placement': 'shared' }), 'None reported');
 
   // Without a reload, so that the earlier verdict has to be withdrawn.
@@ -210,7 +223,7 @@ test('a Kubernetes cluster’s kubeconfig is downloaded', async (t) => {
 
 test('one tenant never sees another’s objects or the operator’s page', async (t) => {
   const page = await openConsole(t, browser, group.member(2).url);
-  // Record all that the browser receives, including the event stream, and not only what the page shows.
+  // Record all that the browser receives, including the event stream, and not only the page's content.
   const devtools = await page.context().newCDPSession(page);
   let received = '';
   devtools.on('Network.responseReceived', ({ requestId }) => {

@@ -32,14 +32,14 @@ after(() => Promise.all([browser.close(), group.stop()]));
  * Runs `action`, waits until the list shows exactly the clusters from `first` in steps of `step`, and prints the time.
  * @param {import('node:test').TestContext} t
  * @param {Page} page
- * @param {string} what
+ * @param {string} title
  * @param {() => Promise<unknown>} action
  */
-async function expectPage(t, page, what, action, { first = 0, step = 1, length = PAGE_SIZE }) {
+async function expectPage(t, page, title, action, { first = 0, step = 1, length = PAGE_SIZE }) {
   const began = performance.now();
   await action();
   await page.waitForFunction((name) => document.querySelector('tbody a')?.textContent === name, nameOf(first));
-  t.diagnostic(`${what}: ${Math.round(performance.now() - began)} ms`);
+  t.diagnostic(`${title}: ${Math.round(performance.now() - began)} ms`);
   assert.deepEqual(await listedNames(page), Array.from({ length }, (_, position) => nameOf(first + position * step)));
 }
 

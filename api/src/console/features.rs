@@ -1,6 +1,10 @@
 //! The actions that can succeed on a cluster, so that the console offers no others. The API still checks every request.
 
-use model::{cluster::Status, driver::Subject, nodegroup, template};
+use model::{
+    cluster::Status,
+    driver::{Capabilities, Subject},
+    nodegroup, template,
+};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -18,6 +22,8 @@ pub(crate) struct Features {
     coe: String,
     /// Whether it follows the requested number of nodes. Other clusters have the nodes that their endpoint has.
     has_own_nodes: bool,
+    /// Whether its nodes are a cloud's servers, which have the size of their flavor.
+    has_servers: bool,
     has_kubeconfig: bool,
     has_short_lived_credentials: bool,
     has_snapshots: bool,
@@ -44,6 +50,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
     let has_snapshots = is_maintained && call.app.settings.snapshots;
     Reply::json(&Features {
         has_own_nodes,
+        has_servers: driver.is_some_and(Capabilities::creates_servers),
         has_kubeconfig: is_kubernetes && driver.is_some_and(|driver| driver.check_kubeconfig().is_ok()),
         has_short_lived_credentials: is_maintained,
         has_snapshots,

@@ -1,7 +1,11 @@
 //! The console's page, scripts and styles, embedded in the binary.
 
+use std::sync::LazyLock;
+
 use axum::body::Body;
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::header;
+use sha2::{Digest, Sha256};
 
 use super::{require_enabled, session};
 use crate::{
@@ -14,10 +18,16 @@ use crate::{
 
 /// Allows only this member's own files and API. Trusted Types without a policy make the browser reject every string that is assigned
 /// as markup, so a mistake in a script cannot turn a user's text into elements.
-const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-    base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+static CONTENT_SECURITY_POLICY: LazyLock<String> = LazyLock::new(|| {
+    let inline = STANDARD.encode(Sha256::digest(INLINE_SCRIPT));
+    format!(
+        "default-src 'none'; script-src 'self' 'sha256-{inline}'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+        base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+    )
+});
 
 const PAGE: &str = include_str!("assets/index.html");
+const INLINE_SCRIPT: &str = include_str!("assets/reload.js");
 
 macro_rules! embed {
     ($($name:literal),* $(,)?) => { &[$(($name, include_str!(concat!("assets/", $name)))),*] };
@@ -26,6 +36,7 @@ macro_rules! embed {
 /// The files that the page loads, by name.
 const ASSETS: &[(&str, &str)] = embed![
     "api.js",
+    "choices.js",
     "classic.js",
     "cluster-actions.js",
     "cluster-list.js",
@@ -39,6 +50,7 @@ const ASSETS: &[(&str, &str)] = embed![
     "format.js",
     "icon.svg",
     "inputs.js",
+    "labels.js",
     "live.js",
     "login.js",
     "logs.js",
@@ -53,6 +65,7 @@ const ASSETS: &[(&str, &str)] = embed![
     "templates.js",
     "terminal.js",
     "widgets.js",
+    "workloads.js",
 ];
 
 /// Unchanged files of the npm package `@xterm/xterm`, at the version in `tests/console/package.json`.
@@ -63,7 +76,7 @@ const VENDORED: &[(&str, &str)] =
 pub(crate) async fn page(call: &Call<'_>) -> Result<Reply<Raw<File>>, Error> {
     require_enabled(call)?;
     let login = if session::keystone(call).is_some() { "keystone" } else { "token" };
-    let page = PAGE.replace("{prefix}", path_prefix(&call.base)).replace("{login}", login);
+    let page = PAGE.replace("{prefix}", path_prefix(&call.base)).replace("{login}", login).replace("{script}", INLINE_SCRIPT);
     Ok(reply("text/html; charset=utf-8", Body::from(page)))
 }
 
@@ -97,7 +110,7 @@ impl MediaType for File {
 fn reply(content_type: &'static str, body: Body) -> Reply<Raw<File>> {
     Reply::raw(body)
         .with(header::CONTENT_TYPE, content_type)
-        .with(header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY)
+        .with(header::CONTENT_SECURITY_POLICY, &CONTENT_SECURITY_POLICY)
         .with(header::X_CONTENT_TYPE_OPTIONS, "nosniff")
         .with(header::REFERRER_POLICY, "no-referrer")
         .with(header::CACHE_CONTROL, "no-cache")

@@ -5,6 +5,7 @@
 //!
 //! The files in `assets/` are served as they are; there is no build step. `make lint` checks their JSDoc types.
 
+pub(crate) mod choices;
 pub(crate) mod features;
 pub(crate) mod files;
 pub(crate) mod labels;

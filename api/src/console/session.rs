@@ -137,7 +137,7 @@ pub(crate) struct Session<'a> {
     drivers: BTreeMap<&'static str, &'static [&'static str]>,
 }
 
-/// `GET /console/session`: the caller, and what the policy lets it do.
+/// `GET /console/session`: the caller, and the actions that the policy allows it.
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Session<'static>>, Error> {
     require_enabled(call)?;
     let Caller { user_id, user_name, project_id, project_name, .. } = &*call.caller;

@@ -16,6 +16,7 @@
 //! Services missing from the caller's catalog or from the configuration are skipped. Without OpenStack there is no [`Lookups`].
 
 mod cache;
+pub(crate) mod choices;
 mod classic;
 mod labelled;
 mod reference;

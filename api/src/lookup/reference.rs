@@ -212,10 +212,6 @@ fn exists<T>(things: impl Iterator<Item = T>) -> Found<Option<Resolved>> {
     single(things.map(|_| Some(Resolved::Exists)))
 }
 
-fn single<T>(mut things: impl Iterator<Item = T>) -> Found<T> {
-    match (things.next(), things.next()) {
-        (None, _) => Found::Missing,
-        (Some(thing), None) => Found::One(thing),
-        (Some(_), Some(_)) => Found::Several,
-    }
+fn single(things: impl Iterator<Item = Option<Resolved>>) -> Found<Option<Resolved>> {
+    Found::among(things.collect(), |thing| thing.as_ref()?.id())
 }

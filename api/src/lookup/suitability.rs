@@ -69,8 +69,8 @@ struct Survey<'a> {
 /// # Errors
 /// 400 with the first obstacle.
 pub(super) async fn check_cloud(call: &Call<'_>, candidate: Candidate<'_>, extra: &[ExtraNetwork], nodes: u32) -> Result<(), Error> {
-    // Only the clusters of that driver have a version.
-    if candidate.subject.cluster.created_version == 0 {
+    // Only the clusters of that driver have a label version.
+    if candidate.subject.cluster.label_version == 0 {
         return Ok(());
     }
     let Some(survey) = Survey::begin(call, candidate).await? else { return Ok(()) };

@@ -1,15 +1,20 @@
 //! The web console's routes, and the API additions that it uses. `tests/console` tests the pages in a browser.
 
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
-use api::KeystoneSettings;
+use api::{KeystoneSettings, LookupService, LookupSettings};
 use axum::Router;
+use model::{
+    cluster::{Health, Observed},
+    command::Observation,
+};
 use serde_json::{Value, json};
 use testkit::backend::cloud::{Fault, Service};
 
 use crate::{
     cloud,
     clusters::with_template,
+    lookups::bed,
     observed::{OwnedCluster, node},
     server::{Answer, Server},
 };
@@ -32,7 +37,8 @@ async fn every_file_is_served_with_a_strict_policy_unless_the_console_is_off() {
     let (on, off) = (server.beside(|_| ()), server.beside(|settings| settings.console = false));
     for entry in std::fs::read_dir(Path::new("src/console/assets")).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
-        let path = if name == "index.html" { "/console/".to_owned() } else { format!("/console/assets/{name}") };
+        let path =
+            if matches!(name.as_str(), "index.html" | "reload.js") { "/console/".to_owned() } else { format!("/console/assets/{name}") };
         let answer = server.get(&path).anonymous().send_to(&on).await.is(200);
         let policy = answer.header("content-security-policy").unwrap();
         assert!(policy.contains("default-src 'none'") && !policy.contains("unsafe"), "{policy}");
@@ -109,6 +115,8 @@ async fn cluster_lists_are_filtered_by_name_and_status() {
         ("/detail?name=web*&sort_key=name&sort_dir=desc", &["web-2", "web-1", "web"]),
         ("?status=*_failed", &["web-1"]),
         ("?status=CREATE_IN_PROGRESS&name=web*&sort_key=status", &["web-2", "web"]),
+        ("/detail?problem=true&limit=1", &["web-1"]),
+        ("?problem=false&name=web*", &["web-2", "web"]),
         ("?status=ADOPT_COMPLETE", &[]),
     ] {
         assert_eq!(names(&list(query).await, "clusters"), expected, "{query}");
@@ -117,6 +125,71 @@ async fn cluster_lists_are_filtered_by_name_and_status() {
     assert_eq!(names(&second, "clusters"), ["web-1"]);
     assert!(names(&server.get("/v1/clusters?name=web*").as_("other").send().await.is(200), "clusters").is_empty());
     server.get("/v1/clusters?status=BROKEN").send().await.is(400);
+    server.get("/v1/clusters?problem=perhaps").send().await.is(400);
+}
+
+#[tokio::test]
+async fn bad_health_and_a_silent_api_are_problems() {
+    let cluster = OwnedCluster::create("heat", "swarm", json!({"name": "c"})).await;
+    for (health, api, expected) in
+        [(Health::Unhealthy, "ok", 1), (Health::Healthy, "ok", 0), (Health::Unknown, "refused", 1), (Health::Unknown, "ok", 0)]
+    {
+        let health_reason = [("api".to_owned(), api.to_owned())].into();
+        let observed = Some(Observed { health: Some(health.into()), health_reason, ..Observed::default() });
+        cluster.observe(Observation { observed, ..Observation::default() }).await;
+        let listed = cluster.server.get("/v1/clusters?problem=true").send().await.is(200);
+        assert_eq!(names(&listed, "clusters").len(), expected, "{health:?}, {api}");
+    }
+}
+
+fn values(answer: Answer) -> Vec<String> {
+    answer.is(200).json()["choices"].as_array().unwrap().iter().map(|choice| choice["value"].as_str().unwrap().to_owned()).collect()
+}
+
+#[tokio::test]
+async fn choices_are_the_callers_usable_resources_up_to_a_limit() {
+    let bed = bed(LookupSettings::default(), Duration::ZERO).await;
+    let router = api::router(bed.server.app.clone());
+    let list = async |kind: &str, token: &str| bed.server.get(&format!("/console/choices/{kind}")).as_(token).send_to(&router).await;
+    bed.resources("images", |all| all.push(json!({"id": "i5", "name": "uploading", "os_distro": "ubuntu", "status": "queued"})));
+    for (kind, expected) in [
+        ("images", &["atomic", "i3", "i4"][..]),
+        ("flavors", &["diskless", "small"]),
+        ("keypairs", &["ops"]),
+        ("external-networks", &["private", "public"]),
+        ("networks", &["inner", "n3", "n4", "public"]),
+        ("subnets", &["range", "s2", "s3"]),
+    ] {
+        assert_eq!(values(list(kind, "alice").await), expected, "{kind}");
+    }
+    assert!(values(list("keypairs", "bob").await).is_empty());
+    let images = list("images", "alice").await.json();
+    assert_eq!((&images["choices"][1]["description"], &images["is_truncated"]), (&json!("twice, ubuntu"), &json!(false)));
+    list("servers", "alice").await.is(404);
+    list("images", "unknown").await.is(401);
+
+    bed.resources("flavors", |all| all.extend((3..600).map(|number| json!({"id": number.to_string()}))));
+    for (page_size, expected) in [(None, 500), (Some(2), 2)] {
+        bed.cloud.cloud(|cloud| cloud.resources.page_size = page_size);
+        let answer = list("flavors", "alice").await;
+        assert_eq!(answer.json()["is_truncated"], true);
+        assert_eq!(values(answer).len(), expected);
+    }
+    // The cloud's 401 must not end the console's session.
+    for fault in [Fault::Error(500, "no database"), Fault::Error(401, "wrong audience"), Fault::Body("{}")] {
+        bed.cloud.cloud(|cloud| cloud.faults.inject(Service::Glance, fault));
+        assert!(list("images", "alice").await.is(502).text.contains("images could not be listed"));
+    }
+}
+
+#[tokio::test]
+async fn choices_are_empty_without_their_service_and_do_not_wait_for_a_silent_one() {
+    let settings = LookupSettings { services: vec![LookupService::Nova], wait: Duration::from_millis(200), ..LookupSettings::default() };
+    let bed = bed(settings, Duration::from_secs(3600)).await;
+    let (server, router) = (&bed.server, api::router(bed.server.app.clone()));
+    assert!(values(server.get("/console/choices/flavors").send_to(&server.beside(|_| ())).await).is_empty());
+    assert!(values(server.get("/console/choices/images").send_to(&router).await).is_empty());
+    server.get("/console/choices/flavors").send_to(&router).await.is(503);
 }
 
 #[tokio::test]

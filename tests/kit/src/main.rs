@@ -3,13 +3,17 @@
 //! Each line of standard input is a [`Request`] in JSON, and gets one line of JSON in response: the result, or `{"error": …}`. The members
 //! and the mock backends end with standard input, or at SIGTERM.
 
-use std::{path::PathBuf, process::ExitCode, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, process::ExitCode, time::Duration};
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 use testkit::{
     Clock, Error, Group, RandomSource,
-    backend::{Backend, Journal, Masters, Script, Tls, cloud::Service, kubernetes::FakeKubernetes},
+    backend::{
+        Backend, Journal, Masters, Script, Tls,
+        cloud::{Cloud, Fault, PASSWORD, Service},
+        kubernetes::FakeKubernetes,
+    },
     group::{Builder, Member},
     process::Program,
 };
@@ -23,6 +27,10 @@ use tokio::{
 enum Request {
     /// `{"mock": DIRECTORY}` starts the mock backends. Returns their addresses, and the `settings` that point all drivers at them.
     Mock(PathBuf),
+    /// `{"cloud": {"flavors": [{"name": …}]}}` gives the cloud all services and only these resources. Returns the users' `password`.
+    Cloud(BTreeMap<String, Vec<Value>>),
+    /// `"fail-glance"` makes the next request to Glance fail.
+    FailGlance,
     /// `{"fail-stacks": true}` makes all later Heat actions fail.
     FailStacks(bool),
     /// `{"stack-api": URL}` sets the API address that all stacks report.
@@ -79,6 +87,20 @@ impl Kit {
                     "kubernetes": backend.kubernetes(),
                     "settings": backend.member_settings(&directory)?,
                 }));
+            }
+            Request::Cloud(collections) => {
+                let mut new = Cloud::with_all_services();
+                for (kind, resources) in collections {
+                    let kind = &*kind.leak();
+                    for resource in resources {
+                        new.resources.add(kind, resource);
+                    }
+                }
+                self.backend()?.cloud(|cloud| *cloud = new);
+                return Ok(json!({"password": PASSWORD}));
+            }
+            Request::FailGlance => {
+                self.backend()?.cloud(|cloud| cloud.faults.inject(Service::Glance, Fault::ErrorOnce(500, "no database")))
             }
             Request::FailStacks(fail) => self.backend()?.play(Script { stack_failed: if fail { 100 } else { 0 }, ..Script::default() }),
             Request::StackApi(url) => self.backend()?.meddle(|world| world.api_address = url),

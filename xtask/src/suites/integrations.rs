@@ -25,7 +25,7 @@ fn programs(name: &str) -> Result<String> {
 }
 
 pub(crate) fn console(arguments: &[&str]) -> Result<()> {
-    let suites = selection(arguments, &["pages", "dev", "keystone", "scale"])?;
+    let suites = selection(arguments, &["pages", "cloud", "dev", "keystone", "scale"])?;
     install::npm()?;
     // For Playwright. The linters also run on Debian 12's Node.js 18.
     let node = install::node(20)?;

@@ -37,11 +37,11 @@ pub(crate) fn test() -> Result<()> {
     let campaigns = ["kill-leader", "durability", "linearizable", "containers"].map(|name| ["--only", name]).concat();
     let in_real_time = || {
         steps.run("tests", || nextest::run(&[], &variables))?;
-        manual(&steps)?;
         steps.run("chaos: failover, durability, real containers", || {
             chaos(&program("jeroboam"), &variables, &[&["quick"], &campaigns[..]].concat())
         })?;
-        sequence_sample(&steps, &["--seconds", "60"])
+        // The quickstart mostly waits.
+        side_by_side(|| sequence_sample(&steps, &["--seconds", "60"]), || manual(&steps))
     };
     side_by_side(in_real_time, || simulations(&steps, 20))?;
     steps.summarize("test")
@@ -94,8 +94,9 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
         let variables = vec![("JEROBOAM_TEST_NODES", "1".to_owned())];
         nextest::run(&["on_real_nodes"], &variables)
     })?;
+    steps.run("200 MB through exec", || nextest::run(&["exec::random_bytes"], &vec![("JEROBOAM_TEST_EXEC_MB", "200".to_owned())]))?;
     manual(steps)?;
-    steps.run("the web console in Chromium", || integrations::console(&["pages", "dev", "keystone"]))?;
+    steps.run("the web console in Chromium", || integrations::console(&["pages", "cloud", "dev", "keystone"]))?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
     installations(steps)?;
     for commit in ["a3c8d5e", "bbea2ef", "728cfd8"] {

@@ -7,7 +7,7 @@
  *   health_status_reason: Record<string, string>, cluster_template_id: string, master_count: number, node_count: number, project_id: string,
  *   user_id: string, api_address: string | null, coe_version: string | null, labels: Record<string, string>, created_at: string,
  *   flavor_id: string | null, master_flavor_id: string | null}} Cluster
- * @typedef {{driver: string, coe: string} & Record<`has_${'own_nodes' | 'kubeconfig' | 'short_lived_credentials' | 'snapshots'}` |
+ * @typedef {{driver: string, coe: string} & Record<`has_${'own_nodes' | 'servers' | 'kubeconfig' | 'short_lived_credentials' | 'snapshots'}` |
  *   `can_${'resize' | 'upgrade' | 'change' | 'run_containers' | 'take_snapshot'}`, boolean>} Features
  * @typedef {{uuid: string, name: string | null, address: string | null, nodegroup: string | null, role: string, ready: boolean}} ClusterNode
  * @typedef {{uuid: string, name: string | null, image: string, command: string | null, status: string, memory: string | null,
@@ -18,7 +18,7 @@
  * @typedef {{cause: string, remedy: string}} Problem
  * @typedef {{uuid: string, name: string, coe: string, image_id: string, public: boolean, project_id: string, labels: Record<string, string>} &
  *   Record<'driver' | 'flavor_id' | 'master_flavor_id' | 'keypair_id' | 'external_network_id', string | null> &
- *   {docker_volume_size: number | null}} Template
+ *   Record<'fixed_network' | 'fixed_subnet' | 'network_driver', string | null> & {docker_volume_size: number | null}} Template
  * @typedef {{uuid: string, name: string, role: string, node_count: number, min_node_count: number, max_node_count: number | null,
  *   flavor_id: string | null, status: string, is_default: boolean}} NodeGroup
  * @typedef {{member: number, name: string, role: string, leader: boolean, up: boolean, draining: boolean, zone: string, api_address: string,
@@ -55,8 +55,8 @@ export class ApiError extends Error {
   }
 }
 
-/** Dispatches `expired` when the API rejects the stored token. */
-export const loginEvents = new EventTarget();
+/** Dispatches `expired` when the API rejects the stored token, and `warning` with the warnings of a successful response. */
+export const apiEvents = new EventTarget();
 
 /**
  * Returns this tab's login. `issued` is true if the console obtained the token, and so may revoke it.
@@ -95,8 +95,10 @@ export async function open(method, path, { body, headers, signal, token = stored
     redirect: 'error',
     signal,
   }).catch(noResponse);
+  const detail = response.headers.get('Jeroboam-Warning');
+  if (detail) apiEvents.dispatchEvent(new CustomEvent('warning', { detail }));
   if (response.ok) return response;
-  if (response.status === 401 && token && token === storedLogin()?.token) loginEvents.dispatchEvent(new Event('expired'));
+  if (response.status === 401 && token && token === storedLogin()?.token) apiEvents.dispatchEvent(new Event('expired'));
   const fault = await response.json().catch(() => null);
   // A load balancer's error page is not JSON.
   if (!fault && response.status >= 500) throw new ApiError(0, `A proxy answered ${response.status}.`);

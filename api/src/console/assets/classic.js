@@ -1,11 +1,12 @@
-// Translates the terms of the classic API, which is the only one with containers.
+// Translates the terms of the classic API, which is the only one with containers and workloads.
 
 /**
+ * @param {string} collection
  * @param {string} cluster
  * @param {number} limit
  */
-export function newestContainers(cluster, limit) {
-  return `v1/containers?bay_ident=${cluster}&sort_dir=desc&limit=${limit}`;
+export function newestInCluster(collection, cluster, limit) {
+  return `v1/${collection}?bay_ident=${cluster}&sort_dir=desc&limit=${limit}`;
 }
 
 /**
@@ -14,6 +15,14 @@ export function newestContainers(cluster, limit) {
  */
 export function inCluster(cluster) {
   return { bay_uuid: cluster };
+}
+
+/**
+ * @param {any} workload
+ * @returns {string}
+ */
+export function clusterOf(workload) {
+  return workload.bay_uuid;
 }
 
 /**

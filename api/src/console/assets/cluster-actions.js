@@ -1,10 +1,12 @@
 // The actions on clusters. A page changes only when the API reports the change.
 
 import { createWriter, listAll, request } from './api.js';
+import { choiceField, flavorFields, networkFields } from './choices.js';
 import { accepted, openDialog } from './dialog.js';
 import { h, patch } from './dom.js';
 import { errorText } from './format.js';
-import { given, labelsField, parsePairs, patchOf, textField } from './inputs.js';
+import { given, parsePairs, patchOf, textField } from './inputs.js';
+import { labelsField } from './labels.js';
 import { openPlanDialog } from './plan.js';
 import { clusterHref, download, field } from './widgets.js';
 
@@ -38,7 +40,10 @@ export function openCreateDialog() {
       h('div', { class: 'pair' },
         textField('Masters', 'master_count', { type: 'number', required: true, min: 1, step: 2, value: 1 }),
         textField('Workers', 'node_count', { type: 'number', required: true, min: 0, value: 1 })),
-      textField('Key pair', 'keypair', {}, 'Optional. The default is the template’s.'),
+      h('p', { class: 'muted' }, 'An empty field below takes the template’s value.'),
+      flavorFields(),
+      networkFields(),
+      choiceField('Key pair', 'keypair', 'keypairs'),
       labelsField('Optional. One key=value per line, added to the template’s.'),
     ],
     build: ({ template, labels, ...values }) =>
@@ -73,10 +78,8 @@ export function openChangeDialog(cluster) {
     title: `Change ${cluster.name}`,
     action: 'Change',
     fields: [
-      h('div', { class: 'pair' },
-        textField('Worker flavor', 'flavor_id', { value: cluster.flavor_id }),
-        textField('Master flavor', 'master_flavor_id', { value: cluster.master_flavor_id })),
-      labelsField('One key=value per line. They select add-ons, options and the maintenance window.', cluster.labels),
+      flavorFields(cluster),
+      labelsField('One key=value per line. They select add-ons, options and the maintenance window.', cluster.labels, (label) => label.is_changeable),
       batchField(),
     ],
     build: ({ batch, labels, ...values }) =>

@@ -1,18 +1,21 @@
 // One cluster: its details and its parts, operations and events.
 
-import { newestContainers } from './classic.js';
+import { loadChoices } from './choices.js';
+import { newestInCluster } from './classic.js';
 import { kubeconfigAction, openChangeDialog, openDeleteDialog, openUpgradeDialog } from './cluster-actions.js';
 import { CONTAINERS_MAX, containerCard } from './containers.js';
 import { openConfirmDialog } from './dialog.js';
 import { h } from './dom.js';
 import { dateTime, duration, words } from './format.js';
-import { keepFresh } from './live.js';
+import { announce, keepFresh } from './live.js';
 import { groupCard, openResizeDialog, resizable } from './node-groups.js';
 import { clusterProblem } from './problems.js';
 import { snapshotCard } from './snapshots.js';
 import { addressLink, badge, button, chips, detailCard, emptyState, listCard, notice, problemNotice, relativeTime, statusBadge, table } from './widgets.js';
+import { loadWorkloads, workloadCard } from './workloads.js';
 
 /** @import { Cluster, ClusterNode, Container, Features, NodeGroup, Reader, Session, Template } from './api.js' */
+/** @import { Choice } from './choices.js' */
 /** @import { Snapshot } from './snapshots.js' */
 /**
  * @typedef {{name: string, outcome: string, attempts: number, reason: string | null, begun_ms: number, ended_ms: number | null}} Step
@@ -66,9 +69,10 @@ async function loadCluster(reader, uuid, knownEvents) {
   /** @type {[{snapshots: Snapshot[]} | null, {containers: Container[]} | null]} */
   const [snapshots, containers] = await Promise.all([
     features.has_snapshots ? reader.getIfAllowed(`${path}/snapshots`) : null,
-    features.coe === 'kubernetes' ? null : reader.getIfAllowed(newestContainers(uuid, CONTAINERS_MAX)),
+    features.coe === 'kubernetes' ? null : reader.getIfAllowed(newestInCluster('containers', uuid, CONTAINERS_MAX)),
   ]);
-  const parts = { groups: groups?.nodegroups, nodes: nodes?.nodes, snapshots: snapshots?.snapshots, containers: containers?.containers };
+  const workloads = ['kubernetes', 'mesos'].includes(features.coe) && (await loadWorkloads(reader, uuid));
+  const parts = { workloads, groups: groups?.nodegroups, nodes: nodes?.nodes, snapshots: snapshots?.snapshots, containers: containers?.containers };
   return { cluster, features, template, ...parts, operations: operations?.operations, events: await loadEvents(reader, path, knownEvents) };
 }
 
@@ -129,8 +133,13 @@ function details({ cluster, features, template }) {
 }
 
 /** @param {ClusterNode[]} nodes */
+function nodeSummary(nodes) {
+  return nodes.length > 0 && `${nodes.filter((node) => node.ready).length} of ${nodes.length === NODES_MAX ? 'the first ' : ''}${nodes.length} ready`;
+}
+
+/** @param {ClusterNode[]} nodes */
 function nodeTable(nodes) {
-  return table(nodes, (node) => node.uuid, [
+  return table(nodes.toSorted((a, b) => Number(a.ready) - Number(b.ready)), (node) => node.uuid, [
     ['Name', (node) => node.name],
     ['Group', (node) => node.nodegroup ?? node.role],
     ['Address', (node) => node.address && h('code', {}, node.address)],
@@ -139,7 +148,7 @@ function nodeTable(nodes) {
 }
 
 /**
- * Returns the name of what each operation acts on, by the operation's ID. Only the events still have the name of a deleted object.
+ * Returns the name of each operation's object, by the operation's ID. Only the events still have the name of a deleted object.
  * @param {ClusterData} data
  */
 function operationSubjects({ operations = [], containers = [], groups = [], events }) {
@@ -180,21 +189,24 @@ function severityBadge({ type, outcome, detail, reason }) {
 /**
  * @param {ClusterEvent[]} events
  * @param {Map<string, string>} subjects by operation
+ * @param {Cluster} cluster
  */
-function eventTable(events, subjects) {
+function eventTable(events, subjects, cluster) {
   return table(events.toReversed(), (event) => event.id, [
     ['Time', (event) => h('time', {}, dateTime(event.time))],
     ['Event', (event) => h('div', { class: 'subject event' }, h('code', { class: 'term' }, event.type), severityBadge(event))],
-    ['Object', ({ object, operation, name }) => (object === 'operation' && subjects.get(operation ?? '')) || name || null],
+    ['Object', ({ object, object_id, operation, name, detail }) =>
+      (object === 'operation' && subjects.get(operation ?? '')) || name || (detail.startsWith('cluster.') && cluster.name) || object_id],
     ['Detail', ({ detail, reason }) => (reason && !detail.includes(reason) ? `${detail}: ${reason}` : detail)],
   ]);
 }
 
 /**
  * @param {ClusterData} data
+ * @param {Choice[]} flavors
  * @param {Session} session
  */
-function view(data, { allowed, project_id }) {
+function view(data, flavors, { allowed, project_id }) {
   const { cluster, features, nodes, operations, events } = data;
   // As in Magnum, even an administrator resizes only the clusters of its own project. The same holds for their parts.
   const inProject = cluster.project_id === project_id ? allowed : {};
@@ -206,13 +218,14 @@ function view(data, { allowed, project_id }) {
     h('div', { class: 'problem stack' }, problem && problemNotice(problem), progress ? notice('warn', progress) : null),
     details(data),
     features.coe !== 'kubernetes' && containerCard(data, inProject),
-    features.has_own_nodes && groupCard({ ...data, nodes: nodes?.length === NODES_MAX ? undefined : nodes }, inProject),
+    data.workloads && workloadCard(data.workloads),
+    features.has_own_nodes && groupCard({ ...data, nodes: nodes?.length === NODES_MAX ? undefined : nodes }, flavors, inProject),
     features.has_snapshots && snapshotCard(data, inProject),
     h('div', { class: 'columns' },
-      listCard('Nodes', nodes, nodes?.length === NODES_MAX && `The first ${NODES_MAX}`, nodeTable),
+      listCard('Nodes', nodes, nodes && nodeSummary(nodes), nodeTable),
       listCard('Operations', operations, operations?.length === OPERATIONS_MAX && `The latest ${OPERATIONS_MAX}`, (all) =>
         h('div', { class: 'scroll' }, all.map((operation) => operationRow(operation, subjects.get(operation.operation)))))),
-    listCard('Events', events?.latest, eventRemark, (all) => eventTable(all, subjects)),
+    listCard('Events', events?.latest, eventRemark, (all) => eventTable(all, subjects, cluster)),
   ];
 }
 
@@ -226,14 +239,23 @@ export function clusterPage(uuid, session, signal) {
   const content = h('div', { class: 'stack cluster' });
   /** @type {ClusterEvent[]} */
   let events = [];
+  /** @type {Choice[] | undefined} */
+  let flavors;
+  /** Nova is asked once, and the page does not wait for it. Without its answer, only the capacity is missing. */
+  async function loadFlavors() {
+    flavors = [];
+    flavors = await loadChoices('flavors').then(({ choices }) => choices, () => []);
+    if (flavors.length > 0) announce();
+  }
   void keepFresh(content, signal, {
     async load(reader) {
       const data = await loadCluster(reader, uuid, events);
       events = data.events?.latest ?? [];
+      if (data.features.has_servers && !flavors) void loadFlavors();
       document.title = `${data.cluster.name} · Jeroboam`;
       return data;
     },
-    view: (data) => view(data, session),
+    view: (data) => view(data, flavors ?? [], session),
     relevant: (change) => change.cluster === uuid,
     missing: emptyState('No such cluster', 'It has been deleted, or it belongs to another project.'),
   });

@@ -101,8 +101,9 @@ function commandCard(uuid) {
   const [history, input] = [h('div', { class: 'stack', role: 'log' }), textField('Command', 'command', { required: true }, 'It runs once, without input and without a shell.')];
   // Without an idempotency key, because a user who sends a command again means to run it again.
   const form = requestForm([input], [h('button', { class: 'primary' }, 'Run')], async ({ command = '' }) => {
-    const { output, exit_code } = await request('PUT', `v1/containers/${uuid}/execute`, { body: { command }, timeoutMs: ENGINE_TIMEOUT_MS });
-    const status = exit_code === 0 ? '' : `\n[exit status ${exit_code ?? 'unknown'}]`;
+    const { output, exit_code, truncated, bytes_replaced } = await request('PUT', `v1/containers/${uuid}/execute`, { body: { command }, timeoutMs: ENGINE_TIMEOUT_MS });
+    const remarks = [truncated && 'the output was cut', bytes_replaced && 'bytes that are not text were replaced', exit_code !== 0 && `exit status ${exit_code ?? 'unknown'}`];
+    const status = remarks.filter(Boolean).map((remark) => `\n[${remark}]`).join('');
     history.append(outputBox(`Output of ${command}`, await outputLines(`$ ${command}\n${output.trimEnd()}${status}`)));
     if (history.childElementCount > COMMANDS_MAX) history.firstElementChild?.remove();
     form.reset();

@@ -1,8 +1,6 @@
 // Form fields that several dialogs use, and the conversion of their values to requests.
 
-import { request } from './api.js';
 import { h } from './dom.js';
-import { errorText } from './format.js';
 import { field } from './widgets.js';
 
 /** @import { Attributes } from './dom.js' */
@@ -27,20 +25,6 @@ export function textField(label, name, attributes = {}, hint = undefined) {
 export function pairsField(label, name, hint, pairs = {}) {
   const lines = formatPairs(pairs);
   return field(label, h('textarea', { name, rows: Math.min(2 + Object.keys(pairs).length, 8), spellcheck: 'false', autocapitalize: 'none' }, lines), hint);
-}
-
-/**
- * The labels of a template or a cluster, with the list of those that have an effect.
- * @param {string} hint
- * @param {Record<string, string>} pairs
- */
-export function labelsField(hint, pairs = {}) {
-  const list = h('dl', { class: 'known', tabindex: 0 });
-  const load = () => request('GET', 'console/labels').catch((error) => ({ Error: errorText(error) }))
-    .then((help) => list.replaceChildren(...Object.entries(help).flatMap(([name, text]) => [h('dt', {}, name), h('dd', {}, text)])));
-  const element = pairsField('Labels', 'labels', hint, pairs);
-  element.append(h('details', {}, h('summary', { onclick: load }, 'Known labels'), list));
-  return element;
 }
 
 /**

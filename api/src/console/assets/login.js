@@ -63,7 +63,7 @@ export function showLogin(brand, message, done) {
     h('main', { class: 'login card stack' },
       h('h1', {}, brand),
       message !== '' && notice('warn', message),
-      !isSecureContext && notice('warn', 'This connection is not encrypted. Others on the network can read what you enter.'),
+      !isSecureContext && notice('warn', 'This connection is not encrypted. Others on the network can read your input.'),
       choices.length > 1 && h('div', { class: 'segments', role: 'group', 'aria-label': 'Login method' }, choices),
       slot),
   );

@@ -1,6 +1,6 @@
 // The console's frame and its routes. The address after `#` names the page and holds its state.
 
-import { ApiError, loginEvents, request, storeLogin, storedLogin } from './api.js';
+import { ApiError, apiEvents, request, storeLogin, storedLogin } from './api.js';
 import { clusterList } from './cluster-list.js';
 import { clusterPage } from './cluster-page.js';
 import { containerPage } from './container-page.js';
@@ -11,7 +11,7 @@ import { logOut, showLogin } from './login.js';
 import { overview } from './overview.js';
 import { quotaPage } from './quotas.js';
 import { templateList } from './templates.js';
-import { badge, emptyState } from './widgets.js';
+import { badge, emptyState, toast } from './widgets.js';
 
 /** @import { Session } from './api.js' */
 /** @typedef {{content: Node[], setQuery?: (query: URLSearchParams) => void}} Page */
@@ -127,5 +127,6 @@ async function start() {
 
 const theme = localStorage.getItem(THEME_KEY);
 if (theme) document.documentElement.dataset.theme = theme;
-loginEvents.addEventListener('expired', () => askForLogin('Your session has ended. Log in to continue.'));
+apiEvents.addEventListener('expired', () => askForLogin('Your session has ended. Log in to continue.'));
+apiEvents.addEventListener('warning', (event) => event instanceof CustomEvent && toast(event.detail, 'warn'));
 void start();

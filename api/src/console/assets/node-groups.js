@@ -1,12 +1,15 @@
 // A cluster's node groups and their actions.
 
 import { request } from './api.js';
+import { choiceField } from './choices.js';
 import { h } from './dom.js';
 import { given, pairsField, parsePairs, patchOf, textField } from './inputs.js';
+import { labelsField } from './labels.js';
 import { openPlanDialog } from './plan.js';
 import { actions, button, field, listCard, statusBadge, table } from './widgets.js';
 
 /** @import { Cluster, ClusterNode, Features, NodeGroup, Session } from './api.js' */
+/** @import { Choice } from './choices.js' */
 
 /**
  * Returns the groups whose size can be changed.
@@ -53,12 +56,17 @@ function openCreateDialog(cluster, features) {
     action: 'Add',
     fields: [
       textField('Name', 'name', { required: true }),
-      h('div', { class: 'pair' }, textField('Nodes', 'node_count', { type: 'number', min: 0, value: 1, required: true }), textField('Flavor', 'flavor_id')),
+      h('div', { class: 'pair' }, textField('Nodes', 'node_count', { type: 'number', min: 0, value: 1, required: true }), choiceField('Flavor', 'flavor_id', 'flavors')),
+      features.has_servers && choiceField('Image', 'image_id', 'images', {}, 'Optional. The default is the cluster’s.'),
       limitFields(),
+      features.has_servers && labelsField('Optional. One key=value per line, added to the cluster’s.', {}, (label) => label.is_per_group),
       features.coe === 'kubernetes' && pairsField('Node labels', 'node_labels', 'Optional. One key=value per line, set on each Kubernetes node.'),
     ],
-    build: ({ node_labels, ...values }) =>
-      ['POST', `v1/clusters/${cluster.uuid}/nodegroups`, { ...given(values), ...(node_labels?.trim() && { node_labels: parsePairs(node_labels) }) }],
+    build: ({ labels, node_labels, ...values }) => ['POST', `v1/clusters/${cluster.uuid}/nodegroups`, {
+      ...given(values),
+      ...(labels?.trim() && { labels: parsePairs(labels), merge_labels: true }),
+      ...(node_labels?.trim() && { node_labels: parsePairs(node_labels) }),
+    }],
     message: 'Adding the node group.',
   });
 }
@@ -75,7 +83,7 @@ function openEditDialog(path, group, features) {
     action: 'Save',
     fields: [
       limitFields(group),
-      features.can_change && textField('Flavor', 'flavor_id', { value: group.flavor_id }, 'Another flavor replaces the nodes.'),
+      features.can_change && choiceField('Flavor', 'flavor_id', 'flavors', { value: group.flavor_id }, 'Another flavor replaces the nodes.'),
       features.can_change && pairsField('Node labels', 'node_labels', 'One key=value per line. A change replaces the nodes.', node_labels),
     ],
     build: (values) => ['PATCH', path, patchOf({ ...group, node_labels }, { ...values, node_labels: features.can_change ? parsePairs(values.node_labels) : undefined })],
@@ -99,14 +107,27 @@ function openDeleteDialog(path, group) {
 }
 
 /**
+ * @param {NodeGroup} group
+ * @param {number | undefined} nodes
+ * @param {Choice[]} flavors
+ */
+function capacity({ flavor_id }, nodes, flavors) {
+  const { cores, ram_mb } = flavors.find(({ id }) => id === flavor_id) ?? flavors.find(({ value }) => value === flavor_id) ?? {};
+  return cores && ram_mb && nodes !== undefined ? `${nodes * cores} vCPU, ${Number((nodes * ram_mb / 1024).toFixed(1))} GB RAM` : null;
+}
+
+/**
  * @param {{cluster: Cluster, features: Features, groups?: NodeGroup[], nodes?: ClusterNode[]}} data `nodes` only if the list is whole
+ * @param {Choice[]} flavors
  * @param {Session['allowed']} allowed
  */
-export function groupCard({ cluster, features, groups, nodes }, allowed) {
+export function groupCard({ cluster, features, groups, nodes }, flavors, allowed) {
   /** @param {NodeGroup} group */
   const path = (group) => `v1/clusters/${cluster.uuid}/nodegroups/${group.uuid}`;
   /** @type {(group: NodeGroup) => ClusterNode[] | undefined} */
   const existing = (group) => nodes?.filter((node) => (node.nodegroup ?? `default-${node.role}`) === group.name);
+  /** @param {NodeGroup} group */
+  const ready = (group) => existing(group)?.filter((node) => node.ready).length;
   /** @param {NodeGroup} group */
   const buttons = (group) => features.can_resize && group.role !== 'master' && actions(
     allowed['nodegroup:update'] && button('Edit', async () => openEditDialog(path(group), await request('GET', path(group)), features), { of: group.name }),
@@ -117,7 +138,8 @@ export function groupCard({ cluster, features, groups, nodes }, allowed) {
     ['Flavor', (group) => group.flavor_id],
     ['Requested', (group) => group.node_count],
     ['Existing', (group) => existing(group)?.length],
-    ['Ready', (group) => existing(group)?.filter((node) => node.ready).length],
+    ['Ready', ready],
+    flavors.length > 0 && ['Ready capacity', (group) => capacity(group, ready(group), flavors)],
     ['Status', (group) => statusBadge(group.status)],
     ['Actions', buttons],
   ]));

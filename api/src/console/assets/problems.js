@@ -1,18 +1,19 @@
-// What is wrong with clusters and containers, and what to do about it. A user's first page begins with this.
+// The problems of clusters, containers and workloads, with their remedies. A user's first page begins with them.
 
 import { Reader } from './api.js';
+import { clusterOf } from './classic.js';
 import { containerHref, stateBadge } from './containers.js';
 import { h } from './dom.js';
 import { count, errorText } from './format.js';
 import { keepFresh } from './live.js';
 import { badge, card, clusterHref, problemText, statusBadge } from './widgets.js';
+import { WORKLOAD_KINDS, workloadBadge } from './workloads.js';
 
-/** @import { Cluster, Container, Problem, Session } from './api.js' */
-/** @typedef {{href: string, kind: string, name: string, state: Node, problem: Problem}} Finding */
+/** @import { Cluster, Problem, Session } from './api.js' */
+/** @typedef {{href: string, state: Node, problem?: Problem | null}} Judgement */
+/** @typedef {Judgement & {uuid: string, kind: string, name: string, problem: Problem}} Finding */
 
-/** The API has no filter for health, so this many clusters are read and judged here. */
-const CLUSTERS_MAX = 200;
-const FILTERED_MAX = 50;
+const ROWS_MAX = 50;
 const UNFOLDED_MAX = 5;
 const NAMES_MAX = 5;
 const READY = '.Ready';
@@ -26,6 +27,7 @@ function firstFew(items, separator) {
 }
 
 /**
+ * Words each case that the API's filter `problem` selects.
  * @param {Cluster} cluster
  * @returns {Problem | null}
  */
@@ -48,46 +50,50 @@ export function clusterProblem({ status, status_reason, health_status, health_st
   return { cause, remedy: 'Repair the part that fails its check. The cluster’s events show when it began.' };
 }
 
-/**
- * Makes at most three requests. It never throws, because the page would then keep an earlier "no problems": `gaps` names what is unknown.
- * @param {AbortSignal} signal
- */
-async function load(signal) {
-  // A reader of its own, because the page around it already has a notice about the quorum.
-  const [reader, gaps] = [new Reader(signal), /** @type {string[]} */ ([])];
-  /** @type {(key: string, query: string, limit: number, what: string) => Promise<any[]>} */
-  const read = async (key, query, limit, what) => {
-    try {
-      // A full page has `next` even if it is the last, so one more row is requested.
-      const response = await reader.get(`v1/${key}${query}&sort_dir=desc&limit=${limit + 1}`);
-      const rows = response[key].slice(0, limit);
-      if (response.next) gaps.push(`Only the newest ${rows.length} ${what} were read.`);
-      return rows;
-    } catch (error) {
-      gaps.push(`The ${what} could not be read: ${errorText(error)}`);
-      return [];
-    }
-  };
-  /** @type {Cluster[]} */
-  const newest = await read('clusters', '/detail?sort_key=id', CLUSTERS_MAX, 'clusters');
-  /** @type {[Cluster[], Container[]]} */
-  const [failed, containers] = await Promise.all([
-    newest.length > 0 && gaps.length > 0 ? read('clusters', '/detail?status=*_FAILED', FILTERED_MAX, 'failed clusters') : [],
-    read('containers', '?problem=true', FILTERED_MAX, 'containers with a problem'),
-  ]);
-  if (reader.stale) gaps.push('Without a quorum, new problems are not recorded.');
-  return { clusters: [...new Map([...failed, ...newest].map((cluster) => [cluster.uuid, cluster])).values()], containers, gaps };
-}
-
 /** @param {Cluster} cluster */
 function conditionBadge({ status, health_status }) {
   if (status.endsWith('FAILED')) return statusBadge(status);
   return badge('warn', health_status === 'UNHEALTHY' ? 'Unhealthy' : 'Health unknown');
 }
 
+/**
+ * Makes one request for each kind. It never throws, because the page would then keep an earlier "no problems": `gaps` names the unread parts.
+ * @param {AbortSignal} signal
+ */
+async function load(signal) {
+  // A reader of its own, because the page around it already has a notice about the quorum.
+  const [reader, gaps] = [new Reader(signal), /** @type {string[]} */ ([])];
+  /** @type {(path: string, kind: string, judge: (row: any) => Judgement) => Promise<Finding[]>} */
+  const read = async (path, kind, judge) => {
+    const subject = `${kind.toLowerCase()}s with a problem`;
+    try {
+      // A full page has `next` even if it is the last, so one more row is requested.
+      const response = await reader.get(`v1/${path}?problem=true&sort_dir=desc&limit=${ROWS_MAX + 1}`);
+      /** @type {{uuid: string, name: string | null, problem?: Problem}[]} */
+      const rows = response[path.replace('/detail', '')].slice(0, ROWS_MAX);
+      if (response.next) gaps.push(`Only the newest ${rows.length} ${subject} are listed.`);
+      return rows.flatMap((row) => {
+        const { problem = row.problem, ...shown } = judge(row);
+        return problem ? [{ ...shown, problem, kind, uuid: row.uuid, name: row.name || row.uuid }] : [];
+      });
+    } catch (error) {
+      gaps.push(`The ${subject} could not be read: ${errorText(error)}`);
+      return [];
+    }
+  };
+  // Alone, so that only one of the browser's few connections waits for a lost quorum.
+  const clusters = await read('clusters/detail', 'Cluster', (row) => ({ href: clusterHref(row.uuid), state: conditionBadge(row), problem: clusterProblem(row) }));
+  const others = await Promise.all([
+    read('containers', 'Container', (row) => ({ href: containerHref(row.uuid), state: stateBadge(row) })),
+    ...WORKLOAD_KINDS.map(([path, kind]) => read(path, kind, (row) => ({ href: clusterHref(clusterOf(row)), state: workloadBadge(row) }))),
+  ]);
+  if (reader.stale) gaps.push('Without a quorum, new problems are not recorded.');
+  return { findings: [...clusters, ...others.flat()], gaps: gaps.sort() };
+}
+
 /** @param {Finding[]} findings */
 function findingList(findings) {
-  return h('ul', { class: 'findings' }, findings.map(({ href, kind, name, state, problem }) => h('li', { 'data-key': href },
+  return h('ul', { class: 'findings' }, findings.map(({ uuid, href, kind, name, state, problem }) => h('li', { 'data-key': uuid },
     h('div', { class: 'subject' }, h('span', { class: 'muted' }, kind), h('a', { class: 'name', href }, name), state),
     problemText(problem))));
 }
@@ -96,17 +102,7 @@ function findingList(findings) {
  * @param {Awaited<ReturnType<typeof load>>} data
  * @param {Session} session
  */
-function view({ clusters, containers, gaps }, session) {
-  /** @type {Finding[]} */
-  const findings = [];
-  for (const cluster of clusters) {
-    const [{ uuid, name }, problem] = [cluster, clusterProblem(cluster)];
-    if (problem) findings.push({ href: clusterHref(uuid), kind: 'Cluster', name: name || uuid, state: conditionBadge(cluster), problem });
-  }
-  for (const container of containers) {
-    const { uuid, name, problem } = container;
-    if (problem) findings.push({ href: containerHref(uuid), kind: 'Container', name: name || uuid, state: stateBadge(container), problem });
-  }
+function view({ findings, gaps }, session) {
   const folded = findings.slice(UNFOLDED_MAX);
   const verdict = h('div', { class: 'subject' },
     findings.length > 0 && badge('bad', count(findings.length, 'problem')),
@@ -116,7 +112,7 @@ function view({ clusters, containers, gaps }, session) {
     findings.length > 0 && findingList(findings.slice(0, UNFOLDED_MAX)),
     folded.length > 0 && h('details', { class: 'operation', 'data-key': 'more' }, h('summary', {}, `${folded.length} more`), findingList(folded)),
     gaps.length > 0 && h('div', { class: 'padded' }, h('p', { class: 'notice warn', role: 'status' }, gaps.join(' '))),
-    session.all_projects && h('p', { class: 'none' }, 'Covers the clusters of all projects, and the containers of your own.'))];
+    session.all_projects && h('p', { class: 'none' }, 'Covers the clusters of all projects, and the containers and workloads of your own.'))];
 }
 
 /**
@@ -128,7 +124,7 @@ export function problemCard(session, signal) {
   void keepFresh(content, signal, {
     load: () => load(signal),
     view: (data) => view(data, session),
-    relevant: (change) => ['cluster', 'container'].includes(change.object),
+    relevant: (change) => ['cluster', 'container', 'pod', 'service', 'rc'].includes(change.object),
   });
   return content;
 }

@@ -1,10 +1,12 @@
 // The list of cluster templates, and their dialogs.
 
 import { createWriter, listAll } from './api.js';
+import { choiceField, flavorFields, networkFields } from './choices.js';
 import { accepted, openConfirmDialog, openDialog } from './dialog.js';
 import { h } from './dom.js';
 import { words } from './format.js';
-import { given, labelsField, parsePairs, patchOf, textField } from './inputs.js';
+import { given, parsePairs, patchOf, textField } from './inputs.js';
+import { labelsField } from './labels.js';
 import { keepFresh } from './live.js';
 import { actions, badge, button, emptyState, field, table } from './widgets.js';
 
@@ -14,9 +16,13 @@ import { actions, badge, button, emptyState, field, table } from './widgets.js';
 /** @param {Template} [template] */
 function nodeFields(template) {
   return [
-    textField('Image', 'image_id', { required: true, value: template?.image_id }, 'The nodes’ image. Any text does for a driver that creates no nodes.'),
-    h('div', { class: 'pair' }, textField('Worker flavor', 'flavor_id', { value: template?.flavor_id }), textField('Master flavor', 'master_flavor_id', { value: template?.master_flavor_id })),
-    h('div', { class: 'pair' }, textField('Key pair', 'keypair_id', { value: template?.keypair_id }), textField('External network', 'external_network_id', { value: template?.external_network_id })),
+    choiceField('Image', 'image_id', 'images', { required: true, value: template?.image_id }, 'The nodes’ image. Any text does for a driver that creates no nodes.'),
+    flavorFields(template),
+    h('div', { class: 'pair' },
+      choiceField('Key pair', 'keypair_id', 'keypairs', { value: template?.keypair_id }),
+      choiceField('External network', 'external_network_id', 'external-networks', { value: template?.external_network_id })),
+    networkFields(template),
+    choiceField('Network driver', 'network_driver', ['flannel', 'calico', 'cilium'], { value: template?.network_driver }, 'Optional. The pod network of Kubernetes.'),
     textField('Volume size (GB)', 'docker_volume_size', { type: 'number', min: 1, value: template?.docker_volume_size },
       'A Cinder volume for each node in a cloud. Without it, a cluster with one master can never be upgraded.'),
     labelsField('Optional. One key=value per line.', template?.labels),

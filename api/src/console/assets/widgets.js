@@ -173,8 +173,8 @@ export function field(label, control, hint) {
  */
 export function toast(text, tone = 'good') {
   const message = notice(tone, text);
-  // On a phone, several would cover the page. A failure stays until it expires.
-  for (const earlier of document.querySelectorAll('.toasts > :not(.bad)')) earlier.remove();
+  // On a phone, several would cover the page. A failure stays until it expires, and a warning until the next.
+  for (const earlier of document.querySelectorAll(tone === 'warn' ? '.toasts > :not(.bad)' : '.toasts > .good')) earlier.remove();
   document.querySelector('.toasts')?.append(message);
-  setTimeout(() => message.remove(), tone === 'bad' ? 15_000 : 5000);
+  setTimeout(() => message.remove(), tone === 'good' ? 5000 : 15_000);
 }

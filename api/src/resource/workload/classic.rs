@@ -12,6 +12,7 @@ use super::{
     Collection, PolicyRules,
     operations::{self, WorkloadRef},
     output,
+    problem::Problem,
     source::{Source, source},
 };
 use crate::{
@@ -77,13 +78,14 @@ static RCS: Collection = Collection {
 };
 
 /// Response fields that clients echo back; they are ignored.
-const IGNORED: [&str; 17] = [
+const IGNORED: [&str; 18] = [
     "uuid",
     "name",
     "desc",
     "images",
     "labels",
     "status",
+    "problem",
     "host",
     "selector",
     "ip",
@@ -168,6 +170,8 @@ pub(crate) struct WorkloadRow<'a, K> {
     labels: &'a BTreeMap<String, String>,
     #[serde(flatten)]
     kind: K,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<Problem>,
     links: Links<'a>,
 }
 
@@ -179,6 +183,7 @@ impl<'a, K: KindFields> WorkloadRow<'a, K> {
             bay_uuid: workload.cluster.uuid(),
             labels: &workload.spec.labels,
             kind: K::new(workload),
+            problem: Problem::of(workload),
             links: link::links(base, K::COLLECTION.name, workload.id.uuid()),
         }
     }
@@ -226,6 +231,11 @@ fn reply<K: KindFields, const STATUS: u16>(
 fn reference<'c>(call: &'c Call<'_>) -> WorkloadRef<'c> {
     let second = Some(call.param(1)).filter(|bay| !bay.is_empty());
     WorkloadRef { name: call.param(0), cluster: second.or_else(|| call.query.get("bay_ident")) }
+}
+
+/// Returns the pod of a route whose second parameter is no bay.
+pub(crate) fn find_pod(call: &Call<'_>, view: &(impl model::View + ?Sized), rule: &str) -> Result<Workload, Error> {
+    operations::named(call, &PODS, &WorkloadRef { name: call.param(0), cluster: call.query.get("bay_ident") }, view, rule)
 }
 
 /// `GET /v1/<collection>`

@@ -9,6 +9,7 @@
 pub(crate) mod classic;
 mod operations;
 mod output;
+mod problem;
 mod source;
 
 use model::workload::WorkloadKind;

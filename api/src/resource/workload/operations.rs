@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::{
     Collection,
+    problem::Problem,
     source::{self, Source},
 };
 use crate::{
@@ -50,6 +51,8 @@ pub(super) async fn list(
 ) -> Result<(Vec<Workload>, Pager), Error> {
     call.allow(rule)?;
     let mut pager = Pager::of::<Workload>(call)?;
+    let problem = call.query.flag("problem")?;
+    let matches = |workload: &Workload| problem.is_none_or(|wanted| Problem::of(workload).is_some() == wanted);
     let reading = call.read().await?;
     let (view, scope, kind) = (&*reading.view, call.own_scope(), collection.kind);
     let marker = match pager.marker {
@@ -59,8 +62,9 @@ pub(super) async fn list(
     let rows = match cluster {
         None => {
             pager
-                .select_named(
+                .select_named_where(
                     marker.as_ref(),
+                    matches,
                     |page: &Page| query::list(view, kind, scope, page),
                     |page: &NamePage<'_>| query::list_by_name(view, kind, scope, page),
                 )
@@ -69,7 +73,7 @@ pub(super) async fn list(
         Some(name) => {
             let cluster = require_one(cluster::query::find(view, ident(name), scope)?, "cluster", name)?;
             // An administrator may have created workloads of another project in this cluster.
-            let own = |workload: &Workload| workload.project_id == cluster.project_id;
+            let own = |workload: &Workload| workload.project_id == cluster.project_id && matches(workload);
             pager.select_where(marker.as_ref(), own, |page: &Page| query::of_kind(view, cluster.id, kind, page)).await?
         }
     };

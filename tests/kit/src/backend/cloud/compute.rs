@@ -51,6 +51,10 @@ impl Cloud {
             {
                 looked(json!({"flavor": {"id": id, "name": id}}))
             }
+            ("GET", ["os-keypairs"]) => {
+                let own = self.resources.list("keypairs").iter().filter(|pair| pair["user_id"] == caller["user"]["id"]);
+                looked(json!({"keypairs": own.map(|pair| json!({"keypair": {"name": pair["name"]}})).collect::<Value>()}))
+            }
             ("GET", ["os-keypairs", name]) => {
                 let own =
                     self.resources.list("keypairs").iter().find(|pair| pair["name"] == *name && pair["user_id"] == caller["user"]["id"]);
