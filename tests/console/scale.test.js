@@ -64,8 +64,11 @@ test('the list loads one page at a time, and keeps its state in the address', as
   const [marker] = (await group.call('blue-token', 'GET', `/v1/clusters?name=${nameOf(CLUSTERS - 21)}`)).clusters;
   await expectPage(t, page, 'the last page', () => visit(page, `/clusters?sort=name&after=${marker.uuid}`), { first: CLUSTERS - 20, length: 20 });
   assert.equal(await page.getByRole('link', { name: 'Next' }).getAttribute('aria-disabled'), 'true');
-  await region(page, 'Problems').getByText('Only the newest 200 clusters were read').waitFor();
-  assert.deepEqual(new Set(limits), new Set([String(PAGE_SIZE + 1), '201']));
+  await region(page, 'Problems').getByText('None reported').waitFor();
+  const [oldest] = (await group.call('blue-token', 'GET', '/v1/clusters?limit=1')).clusters;
+  await group.call('operator-token', 'POST', `/v1/jeroboam/clusters/${oldest.uuid}/reset-status`, { status: 'UPDATE_FAILED', reason: 'test' });
+  await region(page, 'Problems').getByRole('link', { name: oldest.name }).waitFor();
+  assert.deepEqual(new Set(limits), new Set([String(PAGE_SIZE + 1)]));
 });
 
 test('the ownership map draws buckets from a small response', async (t) => {
