@@ -9,7 +9,7 @@ use model::{
     node::{self, Node},
     operation::{self, Subject},
     version::{self, Gate},
-    workload::{Workload, WorkloadStatus},
+    workload::{Workload, WorkloadKind, WorkloadStatus},
 };
 use raft::handle::SharedView;
 
@@ -127,11 +127,12 @@ fn workload_diff(record: &Workload, seen: &[ObservedWorkload]) -> Option<Workloa
         });
     };
     let now = workload::act::workload_observation(seen);
+    // A failed operation's reason stays until there is a new one or the status changes. But a pod leaves a crash loop with the same status.
+    let keeps_reason = now.reason.is_none() && record.status == now.status && record.spec.kind() != WorkloadKind::Pod;
     let before = WorkloadObservation {
         id: record.id,
         status: record.status,
-        // Keep a failed operation's reason until there is a new one or the status changes.
-        reason: if now.reason.is_none() && record.status == now.status { None } else { record.status_reason.clone() },
+        reason: record.status_reason.clone().filter(|_| !keeps_reason),
         engine_id: record.engine_id.clone(),
         host: record.host.clone(),
         address: record.address.clone(),

@@ -45,12 +45,16 @@ pub(super) async fn converge(
         container.spec = ContainerSpec { name: container.spec.name.clone(), replicas: container.spec.replicas, ..*previous };
     }
     let desired = desired(home, mark, &container, pacer).await?;
-    let is_paused = container.wanted() == Wanted::Paused && container.status() == ContainerStatus::Paused;
+    let pauses = kind == Kind::ContainerUpdate && container.wanted() == Wanted::Paused;
     let starts = kind != Kind::ContainerStart && should_run(home, &container).await?;
     loop {
         let pause = match home.engine.converge(mark, &desired, Rollout { starts, is_proven, only_heals }).await? {
-            Converging::Done(seen) if is_paused && seen.status == ContainerStatus::Running => {
-                return home.engine.pause(mark, seen.id).await;
+            Converging::Done(seen) if pauses && seen.status == ContainerStatus::Running => {
+                return match home.engine.pause(mark, seen.id).await {
+                    // The engine cannot pause, as the queued request will tell its user.
+                    Err(Error::Refused(_)) => Ok(*seen),
+                    paused => paused,
+                };
             }
             Converging::Done(seen) => return Ok(*seen),
             Converging::Changed => STEP_INTERVAL,
@@ -67,6 +71,10 @@ pub(super) async fn converge(
 }
 
 async fn desired(home: &ContainerHost<'_>, mark: &Mark, container: &Container, pacer: &mut Pacer<'_>) -> Result<DesiredContainer, Error> {
+    // An engine that keeps the number of replicas also keeps their node and mounts, so a rollback need not depend on the cloud.
+    if container.spec.attaches() && home.engine.container(container.id).await?.is_some_and(|seen| seen.replicas.is_none()) {
+        return Ok(container.into());
+    }
     loop {
         match home.with_volumes(mark, container).await? {
             Progress::Done(desired) => return Ok(desired),

@@ -138,7 +138,7 @@ async fn names_on_a_single_engine() -> CheckResult {
         }
         let ping = engine.execute(&mark, ids[1], "ping -c 1 db").await.map_err(said)?;
         let output = text(&ping.output.try_collect::<Vec<_>>().await.map_err(said)?.concat());
-        if output.contains("bytes from 10.100.") != resolves {
+        if output.contains("bytes from 198.18.") != resolves {
             return Err(format!("version {created_version} with the label {label:?}: {output}"));
         }
     }

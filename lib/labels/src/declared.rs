@@ -75,8 +75,8 @@ declare! {
     SSH_ALLOWED_CIDRS = "ssh_allowed_cidrs", NetworksOrNone, OpenStack, Live, since: 18;
     /// Gives the containers a Docker network on which they reach each other by name. `local` always does so for `swarm`.
     CONTAINER_NETWORK = "container_network", Boolean, DockerNodes, Fixed, default: Some("true"), since: 21;
-    /// The range of that network. Containers cannot reach other hosts in it.
-    CONTAINER_NETWORK_CIDR = "container_network_cidr", Network(16, 26), DockerNodes, Fixed, default: Some("10.100.0.0/16"), since: 21;
+    /// The range of that network. Containers cannot reach other hosts in it, so the default is outside the private ranges.
+    CONTAINER_NETWORK_CIDR = "container_network_cidr", Network(16, 26), DockerNodes, Fixed, default: Some("198.18.0.0/16"), since: 21;
     /// The pod range, with any network driver.
     FLANNEL_NETWORK_CIDR = "flannel_network_cidr", Network(8, 24), CloudKubernetes, FixedRange,
         default: Some("10.100.0.0/16"), condition: Some(NO_POOL);

@@ -17,7 +17,7 @@ use model::{
     version::Gate,
 };
 
-use super::{driver, nominal};
+use super::{container_network, driver, nominal};
 use crate::{
     error::Error,
     lookup::Candidate,
@@ -85,12 +85,7 @@ pub(super) fn create(call: &Call<'_>, driver: &str, subject: Subject<'_>, (maste
         return Err(Error::invalid(format!("node_count is {workers}, but the label min_node_count requires at least {min}")));
     }
     driver::check(call, driver, |driver| driver.check_create(subject, masters))?;
-    // The engines read these, so no driver checks them.
-    for label in [labels::CONTAINER_NETWORK, labels::CONTAINER_NETWORK_CIDR] {
-        if !ignores(call, driver, subject, Setting::Label(label.name)) {
-            label.text(&cluster.labels).map_err(|invalid| Error::invalid(invalid.to_string()))?;
-        }
-    }
+    container_network::check(call, driver, subject, None)?;
     snapshot_schedule(call, driver, &cluster.labels)?;
     if let Some(ranges) = ranges(call, driver, subject) {
         ranges.check_capacity(masters.saturating_add(workers)).map_err(Error::invalid)?;
@@ -154,6 +149,7 @@ pub(super) fn fixed_subnet(call: &Call<'_>, driver: &str, subject: Subject<'_>, 
         return Ok(());
     }
     let subnet = network::parse(range).ok_or_else(|| Error::invalid(format!("fixed_subnet must be an IPv4 subnet, not {range}")))?;
+    container_network::check(call, driver, subject, Some(subnet))?;
     let label = labels::API_SERVER_FIXED_IP;
     let chosen = label.given(&subject.cluster.labels).filter(|_| !ignores(call, driver, subject, Setting::Label(label.name)));
     if chosen

@@ -6,6 +6,7 @@ pub(crate) mod bulk_delete;
 pub(crate) mod change;
 pub(crate) mod classic;
 mod common;
+mod container_network;
 pub(crate) mod current;
 pub(crate) mod details;
 pub(crate) mod driver;

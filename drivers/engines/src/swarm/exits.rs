@@ -39,8 +39,10 @@ struct Restarted<'a> {
 impl<'a> Restarted<'a> {
     fn of(history: &'a [Task]) -> Option<Self> {
         let (newest, older) = history.split_last().filter(|(newest, _)| state(newest).is_some_and(|state| state <= State::RUNNING))?;
-        let exits = || older.iter().filter(|task| exit_code(task).is_some());
-        Some(Self { count: exits().count().try_into().ok()?, ended: exits().next_back()?, newest })
+        // After a drain or the loss of its node, a replica's problem is not its earlier crash. Nor is it while no node has room.
+        let ended =
+            older.last().filter(|task| exit_code(task).is_some() && newest.status.as_ref().is_some_and(|status| status.err.is_none()))?;
+        Some(Self { count: older.iter().filter_map(exit_code).count().try_into().ok()?, ended, newest })
     }
 
     fn is_up(&self) -> bool {
@@ -137,6 +139,7 @@ mod tests {
             ("failed failed running", 9, "Running 0 2 restarts; restarting after exit status 3"),
             ("failed failed failed failed running", 10, "Running 1 at least 4 restarts"),
             ("failed failed complete", 0, "Stopped 0 the process has exited"),
+            ("failed shutdown pending", 0, "Stopped 0 not scheduled on a node yet"),
             ("shutdown shutdown running", 0, "Running 1 "),
         ] {
             let tasks = Vec::from_iter(states.split(' ').enumerate().map(|(index, state)| {

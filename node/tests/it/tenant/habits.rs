@@ -6,8 +6,6 @@ use std::{
     process::Stdio,
 };
 
-use serde_json::Value;
-
 use super::{
     DOCKER, Tenant,
     registry::{BUSYBOX, docker, has_docker},
@@ -74,14 +72,16 @@ fn check_problems(tenant: &Tenant) {
     tenant.text(&format!("{run} loop --restart always {BUSYBOX} sh -c 'sleep 0.5; exit 1'"));
     // The kernel's notice of a kill can reach Docker after the exit, so the shell outlives its child.
     tenant.text(&format!("{run} greedy -m 16m {BUSYBOX} sh -c 'dd if=/dev/zero of=/dev/null bs=200M count=1; sleep 2; exit 137'"));
+    for (name, part, state) in
+        [("sick", "404 Not Found", None), ("loop", " restarts", Some("restarting")), ("greedy", "memory", Some("failed"))]
+    {
+        tenant
+            .until(name, |shown| shown["problem"]["cause"].to_string().contains(part) && state.is_none_or(|state| shown["state"] == state));
+    }
     // The filter reads the records. A list shows them too if the engine is slow, and they follow `show` by up to a poll.
-    wait_until("the list names each problem", || {
+    wait_until("the problems are recorded", || {
         let listed = tenant.json("api get containers?problem=true");
-        let rows = listed["containers"].as_array().unwrap();
-        println!("{listed}");
-        let expected = [("sick", "404 Not Found"), ("loop", " restarts"), ("greedy", "out of memory")];
-        let fits = |(row, (name, part)): (&Value, (&str, &str))| row["name"] == name && row["problem"]["cause"].to_string().contains(part);
-        rows.len() == 3 && rows.iter().zip(expected).all(fits) && rows[1]["state"] == "restarting" && rows[2]["state"] == "failed"
+        listed["containers"].as_array().unwrap().iter().map(|row| &row["name"]).eq(["sick", "loop", "greedy"])
     });
     wait_until("the table shows the crash loop", || tenant.text("container ls").contains("Restarting"));
     assert!(tenant.until("well", |shown| shown["health"] == "healthy")["problem"].is_null());

@@ -13,7 +13,8 @@ use super::{
 };
 use crate::group::wait_until;
 
-const SERVICE: &str = "-p 80 --restart always --health-cmd 'wget -q -O /dev/null http://127.0.0.1/passwd' --health-interval 1s";
+/// Each test names host ports of its own, because the members of another test may assign the same on this engine.
+const SERVICE: &str = "--restart always --health-cmd 'wget -q -O /dev/null http://127.0.0.1/passwd' --health-interval 1s";
 
 /// A variant of the tests' image, which is removed at the end.
 struct Image(String);
@@ -62,7 +63,7 @@ fn a_rollout_outlasts_its_owner_and_a_broken_image_stops_at_the_first_replica() 
     let (next, broken) = (Image::with("ENV RELEASE=2"), Image::with(r#"ENTRYPOINT ["false"]"#));
     let mut tenant = Tenant::with_docker(3);
     let _cluster = Cluster::create(&tenant, DOCKER, "");
-    tenant.text(&format!("container run --cluster web --name site --replicas 3 -e KEY=old {SERVICE} {BUSYBOX} {SERVER}"));
+    tenant.text(&format!("container run --cluster web --name site --replicas 3 -e KEY=old -p 19610:80 {SERVICE} {BUSYBOX} {SERVER}"));
     let shown = tenant.until("site", |shown| shown["health"] == "healthy");
     let second_port = shown["ports"][0]["host_port"].as_u64().unwrap() + 1;
     tenant.fails(&format!("container update site -p {second_port}:80"), 1, "another replica has the host port");
@@ -89,14 +90,15 @@ fn a_rollout_outlasts_its_owner_and_a_broken_image_stops_at_the_first_replica() 
 fn an_update_keeps_all_volumes_and_a_refused_one_stops_nothing() {
     with_cluster(|tenant| {
         let image = Image::with("VOLUME /declared");
-        tenant.text(&format!("container run --cluster web --name db -v /own -v shared:/named {SERVICE} {} {SERVER}", image.0));
+        tenant.text(&format!("container run --cluster web --name db -v /own -v shared:/named -p 19620:80 {SERVICE} {} {SERVER}", image.0));
         tenant.text("container exec db touch /declared/a /own/a /named/a");
         let shown = tenant.json("container show db");
         let before = inspect(&shown).remove(0);
         tenant.fails("container update db --cpus 1024", 1, "CPUs");
         assert_eq!(inspect(&shown)[0]["State"]["StartedAt"], before["State"]["StartedAt"]);
         tenant.text("container pause db");
-        tenant.text("container update db --remove cpus -u 0:7 --entrypoint env");
+        tenant.fails("container update db --remove cpus --entrypoint no-such-program", 1, "no-such-program");
+        tenant.text("container update db -u 0:7 --entrypoint env");
         assert_eq!(inspect(&shown)[0]["State"]["Paused"], true);
         tenant.text("container unpause db");
         assert_eq!(tenant.text("container exec db sh -c 'cat /declared/a /own/a /named/a && id -g'"), "7\n");
@@ -126,7 +128,7 @@ fn after_any_sequence_of_commands_the_engine_runs_the_container_as_shown() {
 
 fn check_sequence(drawn: Vec<&str>) {
     with_cluster(|tenant| {
-        tenant.text(&format!("container run --cluster web --name c -e A=0 {SERVICE} {BUSYBOX} {SERVER}"));
+        tenant.text(&format!("container run --cluster web --name c -e A=0 -p 19630:80 {SERVICE} {BUSYBOX} {SERVER}"));
         let mut replicas = Vec::<Value>::new();
         for (number, step) in ["update c --force", "lose"].into_iter().chain(drawn).enumerate() {
             println!("{step}");
@@ -135,6 +137,12 @@ fn check_sequence(drawn: Vec<&str>) {
             }
             if step != "lose" || replicas[0]["State"]["Running"] == false {
                 tenant.text(&format!("container {}", step.replace("lose", "start c").replace('#', &format!("{number:02}"))));
+            }
+            if step == "lose" {
+                // If the engine is slow, `show` returns the last poll, which may be from before the loss.
+                let label = format!("label=jeroboam.container={}", replicas[0]["Config"]["Hostname"].as_str().unwrap());
+                let healthy = || docker(&["ps", "-q", "--filter", &label, "--filter", "health=healthy"]).lines().count();
+                tenant.until("c", |_| healthy() == replicas.len());
             }
             let shown = tenant.until("c", |shown| shown["state"] == "running" || (step != "lose" && shown["state"] == "stopped"));
             replicas = inspect(&shown);
@@ -158,7 +166,7 @@ fn rollouts_on_real_nodes_of_a_swarm() {
     }
     let tenant = Tenant::with_docker(1);
     let cluster = Cluster::swarm(&tenant);
-    tenant.text(&format!("container run --cluster web --name site -e KEY=1 {SERVICE} {BUSYBOX} {SERVER}"));
+    tenant.text(&format!("container run --cluster web --name site -e KEY=1 -p 80 {SERVICE} {BUSYBOX} {SERVER}"));
     tenant.text("container exec site touch /tmp/first");
     tenant.text("container scale site 2");
     tenant.text("container exec site test -e /tmp/first");
@@ -174,7 +182,8 @@ fn rollouts_on_real_nodes_of_a_swarm() {
     assert_eq!(in_both("ls /tmp").concat(), "second\n");
     tenant.text("container scale site 1");
     assert_eq!(addresses(&tenant.json("container show site")).len(), 1);
+    tenant.text("container exec site touch /tmp/removed");
     let removal = format!("docker service rm jeroboam-{} 2>&1 || true", shown["uuid"].as_str().unwrap());
     assert!(cluster.containers().iter().any(|node| docker(&["exec", node, "sh", "-c", &removal]).starts_with("jeroboam-")));
-    tenant.until("site", |shown| shown["state"] == "running");
+    wait_until("a new replica runs", || tenant.piped("container exec site test ! -e /tmp/removed", Vec::new()).0 == Some(0));
 }

@@ -207,7 +207,7 @@ fn followed_logs_continue_through_the_death_of_the_relay_and_of_the_owner() {
     assert_eq!(tenant.text("container logs counter --tail 1"), "last\n");
     assert_eq!(tenant.text("container logs counter --tail 1 --follow --json"), "{\"output\":\"last\\n\"}\n");
     tenant.until("counter", |shown| shown["exit_code"] == 4);
-    assert!(tenant.text("container list").contains("Stopped (exit status 4)"));
+    wait_until("the list shows the exit", || tenant.text("container list").contains("Stopped (exit status 4)"));
 }
 
 /// The behaviour that a single engine and a swarm share.

@@ -54,9 +54,9 @@ pub(super) fn check() -> Result<()> {
         script = script.replace(image, &stand_in(image)?);
     }
     files::write(&format!("{work}/script"), script)?;
-    let listeners = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
-    let (api, peer) = (listeners[0].local_addr()?.to_string(), listeners[1].local_addr()?.to_string());
-    drop(listeners);
+    // Not ephemeral ports, which another program's connection could take while the server is down.
+    let mut free = (19_511..19_600).map(|port| format!("127.0.0.1:{port}")).filter(|address| TcpListener::bind(address).is_ok());
+    let (api, peer) = free.next().zip(free.next()).context("no port is free")?;
     // An empty environment keeps the caller's proxies, OS_* variables and settings out.
     let path = format!("{}:{}", files::target("debug"), search_path());
     let shell = cmd!("env -i HOME={work} TMPDIR={work} PATH={path} JEROBOAM__API__LISTEN={api} JEROBOAM__PEER__LISTEN={peer} bash script");
@@ -132,7 +132,7 @@ fn check_replicas(lines: &str) -> Result<()> {
         anyhow::bail!("expected five blocks:\n{lines}")
     };
     let counts = |line: &str| [OLD, NEW, BROKEN].map(|image| line.matches(image).count());
-    ensure!(killed.contains(OLD), "the rollout had ended before the kill:\n{lines}");
+    ensure!(killed.contains(OLD) && killed.contains(NEW), "the kill has missed the rollout:\n{lines}");
     ensure!([created, updated, failed, restored].map(counts) == [[3, 0, 0], [0, 3, 0], [0, 2, 1], [0, 3, 0]], "wrong images:\n{lines}");
     ensure!(updated.split(' ').filter(|kept| restored.contains(kept)).count() == 3, "db and two replicas must stay:\n{lines}");
     Ok(())
