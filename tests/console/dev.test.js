@@ -222,5 +222,12 @@ for (const width of [1280, 375]) {
     await visit(page, '/overview');
     await problems.getByRole('listitem').filter({ hasText: /loop.*Restarting.*\d+ restarts/s }).waitFor();
     await assertLayout(page);
+
+    await problems.getByRole('link', { name: 'loop' }).click();
+    const body = JSON.stringify([{ op: 'add', path: '/cpus', value: '1024' }]);
+    await fetch(`${api}/v1/containers/loop`, { method: 'PATCH', headers: { 'X-Auth-Token': token, 'Content-Type': 'application/json' }, body });
+    await button(page, 'Roll back').click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Roll back' }).click();
+    await page.getByRole('alert').getByText(/\d+ restarts/).waitFor();
   });
 }

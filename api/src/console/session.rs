@@ -30,8 +30,8 @@ const PASSWORD_MAX: usize = 4096;
 /// The policy rules behind the console's buttons.
 const ACTIONS: &str = "certificate:create cluster:create cluster:delete cluster:resize cluster:restore cluster:update cluster:upgrade
     clustertemplate:create clustertemplate:delete clustertemplate:update container:create container:delete container:execute container:logs
-    container:pause container:reboot container:start container:stop container:unpause credential:admin credential:viewer nodegroup:create
-    nodegroup:delete nodegroup:update operation:cancel operation:pause operation:retry snapshot:create snapshot:delete";
+    container:pause container:reboot container:start container:stop container:unpause container:update credential:admin credential:viewer
+    nodegroup:create nodegroup:delete nodegroup:update operation:cancel operation:pause operation:retry snapshot:create snapshot:delete";
 
 /// Returns the Keystone that validates tokens, unless this member uses static tokens.
 pub(super) fn keystone(call: &Call<'_>) -> Option<Arc<Keystone>> {

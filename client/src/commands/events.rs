@@ -40,7 +40,7 @@ pub(super) fn describe(event: &Value) -> String {
     let [kind, name, detail, reason] = ["type", "name", "detail", "reason"].map(|field| inline(&event[field]));
     let time = event["time"].as_str().and_then(|time| time.parse::<jiff::Timestamp>().ok()).unwrap_or_default();
     // This detail is the status before the deletion.
-    let detail = if kind == "cluster.deleted" { String::new() } else { detail };
+    let detail = if kind == "cluster.deleted" || detail == name { String::new() } else { detail };
     let reason = if detail.contains(&reason) { String::new() } else { format!(": {reason}") };
     format!("{time:.0}  {kind:<22}  {}{reason}", format!("{name} {detail}").trim())
 }

@@ -11,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 
 use drivers_core::{Class, DesiredCluster, Engine, Error, Mark, Provisioned, limit};
 use model::{
-    command::{Command, Observation, StepBegin, StepEnd},
+    command::{Command, ContainerObservation, Observation, StepBegin, StepEnd},
     container::Container,
     id::ClusterId,
     node::Node,
@@ -296,6 +296,11 @@ impl Step {
                 let (mut end, attempt_result) = self.failed(&error, residual);
                 if self.operation.force && end.ends == Some(State::Failed.into()) {
                     self.end_forced(&mut end).await;
+                }
+                // Polls skip the container during these retries, which may last minutes.
+                if let (Kind::ContainerCreate, None, Some(id)) = (kind, end.ends, self.operation.container) {
+                    let containers = vec![ContainerObservation { id, reason: Some(error.to_string()), ..ContainerObservation::default() }];
+                    end.seen = Some(Observation { cluster: self.cluster, epoch: self.epoch, containers, ..Observation::default() });
                 }
                 (end, attempt_result)
             }

@@ -69,12 +69,16 @@ function view({ container, features }, allowed, write) {
     title: `Delete ${name}`, action: 'Delete', danger: true, text: 'This deletes the container and its own volumes.', method: 'DELETE', path,
     done: () => (location.hash = clusterHref(container.cluster)),
   });
+  const rollBack = () => openConfirmDialog({
+    title: `Roll back ${name}`, action: 'Roll back', text: 'This restores the settings from before its last update.', method: 'POST', path: `${path}/rollback`,
+  });
   return [
     h('a', { class: 'back', href: clusterHref(container.cluster) }, 'Its cluster'),
     h('div', { class: 'heading' },
       h('div', { class: 'title' }, h('h1', {}, name), stateBadge(container)),
       h('div', { class: 'buttons' },
         possible.map(([label, action]) => button(label, () => act(label, action))),
+        allowed['container:update'] && Boolean(container.rollout?.failure) && button('Roll back', rollBack),
         allowed['container:delete'] && button('Delete', remove, { style: 'caution' }))),
     h('div', { class: 'problem' }, container.problem && problemNotice(container.problem)),
     detailCard([

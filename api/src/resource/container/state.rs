@@ -9,6 +9,8 @@ use uuid::Uuid;
 #[serde(rename_all = "lowercase")]
 #[schemars(inline)]
 pub(super) enum State {
+    Creating,
+    Created,
     Running,
     Starting,
     Updating,
@@ -27,10 +29,12 @@ impl State {
         // A stop ends the process with a signal, which is no failure.
         let has_failed = container.wanted() == Wanted::Running && container.exit_code.is_some_and(|code| code != 0);
         match container.status() {
+            ContainerStatus::Unknown if container.engine_id.is_none() => Self::Creating,
             ContainerStatus::Unknown => Self::Unknown,
             _ if container.rollout.is_some() && container.rollout_failure.is_none() => Self::Updating,
             ContainerStatus::Running => Self::of_running(container),
             ContainerStatus::Stopped if has_failed => Self::Failed,
+            ContainerStatus::Stopped if container.wanted() == Wanted::Created => Self::Created,
             ContainerStatus::Stopped => Self::Stopped,
             ContainerStatus::Paused => Self::Paused,
             ContainerStatus::Error => Self::Error,
@@ -84,14 +88,14 @@ impl<'a> Problem<'a> {
         }
         let reason = container.status_reason.as_deref();
         let (cause, remedy) = match State::of(container) {
-            State::Running | State::Starting | State::Updating | State::Paused | State::Stopped => return None,
+            State::Created | State::Running | State::Starting | State::Updating | State::Paused | State::Stopped => return None,
             State::Unhealthy => ("the health check fails", "Read its logs, and run the health check's command in it."),
             State::Degraded => ("some replicas do not run", "Read the logs of each replica. If one is missing, start the container."),
             State::Restarting | State::Failed => {
                 ("its process has ended", "Read its logs, and update its command, environment or memory limit.")
             }
             State::Error => ("the engine cannot run it", "Correct the cause, and update the container with force."),
-            // Without a reason, it is still being created.
+            State::Creating => (reason?, "Its creation is being retried. Correct the cause, or update or delete the container."),
             State::Unknown => (reason?, "Check the health of its cluster."),
         };
         Some(Self { cause: reason.unwrap_or(cause), remedy })
@@ -116,7 +120,8 @@ mod tests {
             (Wanted::Running, Stopped, 0, None, Some(0), (State::Stopped, false)),
             (Wanted::Running, Stopped, 0, None, Some(137), (State::Failed, true)),
             (Wanted::Stopped, Stopped, 0, None, Some(137), (State::Stopped, false)),
-            (Wanted::Created, Unknown, 0, None, None, (State::Unknown, false)),
+            (Wanted::Created, Unknown, 0, None, None, (State::Creating, false)),
+            (Wanted::Created, Stopped, 0, None, None, (State::Created, false)),
         ] {
             let serving = Some(Serving { running, health: health.map(i32::from), endpoints: Vec::new() });
             let spec = ContainerSpec { replicas: Some(2), ..ContainerSpec::default() };

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{
     format::{CLUSTER, Change, TEMPLATE_ID},
     pass::{Pass, patch},
-    project::{named, problem, uuid},
+    project::{Project, named, problem, uuid},
     read::Entry,
 };
 use crate::{
@@ -76,6 +76,7 @@ impl Pass<'_> {
             return Ok(json!({"uuid": entry.name()}));
         }
         let created = Resolved { name: printable(entry.name()), index: 0, ..self.client.resolve(&request)? };
+        self.yield_to_earlier("clusters", &Project::read(api)?.clusters, &created.uuid)?;
         Progress::new(api, &created, self.flags.timeout).of_request(&request)?;
         Ok(api.send(&Request::get(&["clusters", &created.uuid])?)?.body)
     }

@@ -1,9 +1,9 @@
 //! Applies a cluster's containers.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use http::{Method, StatusCode};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{
     format::{CONTAINER, Change},
@@ -16,7 +16,7 @@ use crate::{
     api::Request,
     commands::{
         container::{
-            perform,
+            await_creation, perform,
             update::{await_rollout, keep_omitted},
         },
         events::POLL,
@@ -25,22 +25,30 @@ use crate::{
 };
 
 const CONTAINERS: &str = "containers";
+/// The time for which a new container without a health check must run, as in an update.
+const SETTLE: Duration = Duration::from_secs(5);
+
+/// Returns whether two containers name the same host port or Cinder volume.
+fn competes(one: &Value, other: &Value) -> bool {
+    let claims = |container: &Value| {
+        let values = |list: &str, field: &'static str| container[list].as_array().into_iter().flatten().map(move |entry| &entry[field]);
+        let ports = values("ports", "host_port").filter_map(Value::as_u64);
+        let ports = ports.map(|first| first..first.saturating_add(container["replicas"].as_u64().unwrap_or(1)));
+        (Vec::from_iter(ports), Vec::from_iter(values("volumes", "id").filter(|id| id.is_string()).cloned()))
+    };
+    let ((ports, volumes), (other_ports, other_volumes)) = (claims(one), claims(other));
+    ports.iter().any(|own| other_ports.iter().any(|other| own.start < other.end && other.start < own.end))
+        || volumes.iter().any(|id| other_volumes.contains(id))
+}
 
 impl Pass<'_> {
     pub(super) fn containers(&mut self, parent: &Entry, cluster: &Value) -> Result<(), Error> {
         let (api, wanted) = (&self.client.api, parent.children(CONTAINERS));
         let containers = if is_planned(cluster) { Vec::new() } else { project::containers(api, cluster)? };
-        // First, because a successor may need the ports.
-        for live in containers.iter().filter(|live| wanted.iter().all(|entry| live["name"] != entry.name())) {
-            self.visit(format!("container {}/{}", parent.name(), inline(&live["name"])), parent, |pass| {
-                let request = Request::new(Method::DELETE, &[CONTAINERS, uuid(live)])?.waits_for_engine();
-                if pass.flags.prune && pass.deletion(live) && !pass.defer(&request) {
-                    api.send(&request)?;
-                    pass.await_container(live, Value::is_null)?;
-                }
-                Ok(())
-            })?;
-        }
+        let unlisted = containers.iter().filter(|live| self.flags.prune && wanted.iter().all(|entry| live["name"] != entry.name()));
+        // The others keep their data until their successors run.
+        let (obstacles, others): (Vec<_>, Vec<_>) = unlisted.partition(|live| wanted.iter().any(|entry| competes(live, &entry.value)));
+        obstacles.into_iter().try_for_each(|live| self.delete_container(parent, live))?;
         for entry in &wanted {
             self.visit(format!("container {}/{}", parent.name(), entry.name()), entry, |pass| {
                 let live = named(&containers, entry.name())?;
@@ -53,7 +61,27 @@ impl Pass<'_> {
                 pass.update_container(entry, &live)
             })?;
         }
-        Ok(())
+        if !others.is_empty() && !self.is_dry() {
+            self.await_settled();
+            let successors = project::containers(api, cluster)?;
+            for entry in &wanted {
+                let check = |_: &mut Self| problem(&named(&successors, entry.name())?).map_or(Ok(()), |cause| Err(Error::Refused(cause)));
+                self.visit(format!("container {}/{}", parent.name(), entry.name()), entry, check)?;
+            }
+        }
+        others.into_iter().try_for_each(|live| self.delete_container(parent, live))
+    }
+
+    fn delete_container(&mut self, parent: &Entry, live: &Value) -> Result<(), Error> {
+        let request = Request::new(Method::DELETE, &[CONTAINERS, uuid(live)])?.waits_for_engine();
+        let delete = |pass: &mut Self| {
+            if pass.deletion(live) && !pass.defer(&request) {
+                pass.client.api.send(&request)?;
+                pass.await_container(live, Value::is_null)?;
+            }
+            Ok(())
+        };
+        self.visit(format!("container {}/{}", parent.name(), inline(&live["name"])), parent, delete).map(drop)
     }
 
     /// Only the cluster's owner splits a command line, so no dry run finds this mistake.
@@ -69,7 +97,9 @@ impl Pass<'_> {
 
     fn update_container(&mut self, entry: &Entry, live: &Value) -> Result<(), Error> {
         self.refuse_fixed(CONTAINER, entry, live)?;
-        let Some(mut changes) = self.changes(CONTAINER, Change::Patch, entry, live) else {
+        // A container that has vanished, or could not be created or started, is replaced even without a change.
+        let is_broken = live["state"] == "error";
+        let Some(mut changes) = self.changes(CONTAINER, Change::Patch, entry, live).or_else(|| is_broken.then(|| json!({}))) else {
             // The record matches as soon as an interrupted run's update is accepted. Until its end, a replica may be down.
             if live["rollout"].is_object() && live["rollout"]["failure"].is_null() && !self.flags.plan {
                 await_rollout(self.client, live, self.flags.timeout)?;
@@ -79,6 +109,12 @@ impl Pass<'_> {
             return Ok(());
         };
         self.note_problem(live);
+        let needs_start = is_broken || live["state"] == "creating" || live["state"] == "created";
+        if needs_start {
+            let line = self.line;
+            self.show(entry, "state", &live["state"], &json!("running"));
+            self.line = line;
+        }
         if let Some(check) = changes.get_mut("health_check") {
             keep_omitted(check, &live["health_check"]);
         }
@@ -87,11 +123,14 @@ impl Pass<'_> {
             changes["registry"] = entry.value["registry"].clone();
         }
         self.check_quotes(entry, &changes)?;
-        let request = patch(&[CONTAINERS, uuid(live)], &changes)?;
+        let request = patch(&[CONTAINERS, uuid(live)], &changes)?.query("force", is_broken.then_some(true));
         if self.defer(&request) {
             return Ok(());
         }
-        await_rollout(self.client, &self.client.api.send(&request)?.body, self.flags.timeout)
+        await_rollout(self.client, &self.client.api.send(&request)?.body, self.flags.timeout)?;
+        // The update has started it if it was to run, and a job must not run twice.
+        let is_unstarted = |now: Value| now["status"] == "Stopped" && now["exit_code"].is_null();
+        if needs_start && is_unstarted(self.await_container(live, |_| true)?) { self.start_container(live) } else { Ok(()) }
     }
 
     fn create_container(&mut self, entry: &Entry, cluster: &Value) -> Result<(), Error> {
@@ -103,10 +142,18 @@ impl Pass<'_> {
             return Ok(());
         }
         eprintln!("container {}: starting", inline(&entry.value["name"]));
-        let created = api.send(&request)?.body;
-        perform(self.client, &created, "start", self.flags.timeout)?;
+        let created = await_creation(self.client, &request)?;
+        self.yield_to_earlier(CONTAINERS, &project::containers(api, cluster)?, uuid(&created))?;
+        self.start_container(&created)
+    }
+
+    fn start_container(&mut self, container: &Value) -> Result<(), Error> {
+        perform(self.client, container, "start", self.flags.timeout)?;
         // A crash loop never leaves `starting`.
-        let live = self.await_container(&created, |live| live["health"] != "starting" || problem(live).is_some())?;
+        let live = self.await_container(container, |live| live["health"] != "starting" || problem(live).is_some())?;
+        if live["health"].is_null() {
+            self.settles = Instant::now() + SETTLE;
+        }
         problem(&live).map_or(Ok(()), |cause| Err(Error::Refused(cause)))
     }
 

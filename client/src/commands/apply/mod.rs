@@ -72,15 +72,21 @@ impl Apply {
                 eprintln!("jeroboam: warning: still differs: {}", printable(line));
             }
         }
+        // A plan may be the repair, so it must not fail for the present state.
+        let has_failed = !problems.is_empty() && !self.plan;
         let summary = match (is_applied, plan.diff.is_empty()) {
-            _ if !problems.is_empty() => "",
+            _ if has_failed => "",
             (true, _) => "The changes are applied.\n",
             (_, true) => "There is nothing to change.\n",
             _ => "Nothing was changed.\n",
         };
         let problems = self.locate(problems);
         client.output.print(&json!({"diff": plan.diff, "applied": is_applied, "problems": problems}), summary)?;
-        if problems.is_empty() { Ok(()) } else { Err(Error::Refused(problems.join("\n"))) }
+        if has_failed {
+            return Err(Error::Refused(problems.join("\n")));
+        }
+        problems.iter().for_each(|problem| eprintln!("jeroboam: warning: {problem}"));
+        Ok(())
     }
 
     fn confirm(&self, subjects: &str) -> Result<(), Error> {

@@ -1,6 +1,6 @@
 //! One pass over the file, and the steps that all kinds of object share.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Instant};
 
 use http::Method;
 use serde_json::{Value, json};
@@ -47,6 +47,8 @@ pub(super) struct Pass<'a> {
     /// The line that an error is about.
     pub(super) line: usize,
     has_heading: bool,
+    /// The time by which the containers that this pass has started show whether they keep running.
+    pub(super) settles: Instant,
 }
 
 /// Builds the request that sets the fields of `changes`.
@@ -69,6 +71,7 @@ impl<'a> Pass<'a> {
             entry: file.clone(),
             line: 1,
             has_heading: false,
+            settles: Instant::now(),
         };
         for entry in file.children("templates") {
             pass.visit(format!("template {}", entry.name()), &entry, |pass| pass.template(&entry))?;
@@ -80,8 +83,13 @@ impl<'a> Pass<'a> {
                 pass.containers(&entry, &cluster)?;
             }
         }
+        pass.await_settled();
         check::run(&client.api, &pass.steps, &mut pass.report)?;
         Ok(pass.report)
+    }
+
+    pub(super) fn await_settled(&self) {
+        self.client.api.sleep(self.settles.saturating_duration_since(Instant::now()));
     }
 
     pub(super) fn is_dry(&self) -> bool {
@@ -151,8 +159,20 @@ impl<'a> Pass<'a> {
     /// Shows a deletion, and returns false for one that the user has not seen in the plan.
     pub(super) fn deletion(&mut self, live: &Value) -> bool {
         self.report.diff.push(format!("- {}", self.subject));
+        let own = live["volumes"].as_array().into_iter().flatten().filter(|volume| volume["name"].is_null() && volume["id"].is_null());
+        self.report.diff.extend(own.map(|volume| format!("#     the data in its volume {} is deleted", volume["mount_path"])));
         self.report.deletions.insert(uuid(live).to_owned(), self.subject.clone());
         self.approved.is_none_or(|plan| plan.deletions.contains_key(uuid(live)))
+    }
+
+    /// Names are not unique, so two runs at once may both create an object. The later one deletes its own, which is still unused.
+    pub(super) fn yield_to_earlier(&self, collection: &str, all: &[Value], created: &str) -> Result<(), Error> {
+        let first = all.iter().find(|other| other["name"] == self.entry.name() && other["status"] != "DELETE_IN_PROGRESS");
+        if first.is_none_or(|first| uuid(first) == created) {
+            return Ok(());
+        }
+        self.client.api.send(&Request::new(Method::DELETE, &[collection, created])?.waits_for_engine())?;
+        Err(Error::Refused("another run has just created it; apply again when that has ended".to_owned()))
     }
 
     /// In a dry pass, keeps a request for the check at the end, and returns true.

@@ -27,7 +27,10 @@ pub(super) fn is_planned(cluster: &Value) -> bool {
 
 /// Returns the only object of a name, or null if there is none.
 pub(super) fn named(objects: &[Value], name: &str) -> Result<Value, Error> {
-    let found = Vec::from_iter(objects.iter().filter(|object| object["name"] == name));
+    let mut found = Vec::from_iter(objects.iter().filter(|object| object["name"] == name));
+    if found.len() > 1 {
+        found.retain(|object| object["status"] != "DELETE_IN_PROGRESS");
+    }
     if found.len() > 1 {
         let uuids = Vec::from_iter(found.into_iter().map(uuid)).join(" and ");
         return Err(Error::Refused(format!("the name {name:?} is ambiguous: {uuids} have it")));
@@ -83,6 +86,9 @@ pub(super) fn problem(object: &Value) -> Option<String> {
     let status = object["status"].as_str()?;
     if let Some(cause) = object["problem"]["cause"].as_str() {
         return Some(cause.to_owned());
+    }
+    if object["state"] == "created" {
+        return Some("it has never been started; run `jeroboam container start`".to_owned());
     }
     if status.ends_with("_FAILED") || status.starts_with("ROLLBACK") || matches!(status, "Error" | "Unknown") {
         let reason = object["status_reason"].as_str().map(|reason| format!(": {reason}")).unwrap_or_default();

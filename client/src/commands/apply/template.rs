@@ -7,7 +7,7 @@ use super::{
     diff::entries,
     format::{Change, TEMPLATE, TEMPLATE_ID},
     pass::{Pass, patch},
-    project::{named, uuid},
+    project::{Project, named, uuid},
     read::Entry,
 };
 use crate::{Error, api::Request, commands::template::TEMPLATES};
@@ -21,8 +21,8 @@ fn new_id() -> String {
 impl Pass<'_> {
     pub(super) fn template(&mut self, entry: &Entry) -> Result<(), Error> {
         let (api, mut live) = (&self.client.api, named(&self.project.templates, entry.name())?);
-        let mut requests = Vec::new();
-        if live.is_null() {
+        let (is_new, mut requests) = (live.is_null(), Vec::new());
+        if is_new {
             live = self.creation(entry, &["coe", "image_id"])?;
             live["uuid"] = new_id().into();
             requests.push((self.line, Request::new(Method::POST, &[TEMPLATES])?.json(live.clone())));
@@ -41,6 +41,9 @@ impl Pass<'_> {
             if !self.defer(&request) {
                 live = api.send(&request)?.body;
             }
+        }
+        if is_new && !self.is_dry() {
+            self.yield_to_earlier(TEMPLATES, &Project::read(api)?.templates, uuid(&live))?;
         }
         self.project.templates.retain(|template| template["name"] != entry.name());
         self.project.templates.push(live);

@@ -6,6 +6,8 @@ mod run;
 mod settings;
 pub(super) mod update;
 
+use std::convert::Infallible;
+
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
 use serde_json::Value;
@@ -110,6 +112,28 @@ impl Target {
     }
 }
 
+/// Sends the request that creates a container. The API retries a failing pull for minutes, so the cause is printed meanwhile.
+pub(super) fn await_creation(client: &Client, request: &Request) -> Result<Value, Error> {
+    let (problems, image) = (Request::get(&[CONTAINERS])?.query("problem", Some(true)), &request.to_step()["body"]["image"]);
+    let report = async {
+        loop {
+            tokio::time::sleep(4 * super::events::POLL).await;
+            let listed = client.api.send_async(&problems).await.ok()?.body;
+            if let Some(own) = listed[CONTAINERS].as_array()?.iter().find(|row| row["state"] == "creating" && row["image"] == *image) {
+                eprintln!("jeroboam: container {}: {}; retrying", inline(&own["name"]), inline(&own["problem"]["cause"]));
+                return None::<Infallible>;
+            }
+        }
+    };
+    client.api.block_on(async {
+        tokio::select! {
+            biased;
+            response = client.api.send_async(request) => Ok(response?.body),
+            Some(never) = report => match never {},
+        }
+    })
+}
+
 /// Sends an action, and returns when it has ended.
 pub(super) fn perform(client: &Client, container: &Value, action: &str, timeout: std::time::Duration) -> Result<(), Error> {
     let resolved = Resolved::new(container, 0)?;
@@ -191,7 +215,7 @@ impl Container {
             Self::Show(target) => client.show(&target.request()?),
             Self::Run(run) => return run.run(client),
             Self::Create(create) => {
-                client.confirm("container", &Resolved::new(&client.api.send(&create.request(client)?)?.body, 0)?, "created")
+                client.confirm("container", &Resolved::new(&await_creation(client, &create.request(client)?)?, 0)?, "created")
             }
             Self::Update(update) => update.run(client),
             Self::Scale { rollout, count } => rollout.scale(client, *count),

@@ -7,7 +7,7 @@ use http::Method;
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{CONTAINERS, create::Create, perform, print_problem, report};
+use super::{CONTAINERS, await_creation, create::Create, perform, print_problem, report};
 use crate::{
     Error,
     api::Request,
@@ -33,7 +33,7 @@ impl Run {
     /// Returns the exit status.
     pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
         let (request, cluster) = (self.create.request(client)?, client.cluster_of_container(&self.create.cluster)?);
-        let container = client.api.send(&request).inspect_err(|error| clean_up(error, || discard(client, &cluster, &request)))?.body;
+        let container = await_creation(client, &request).inspect_err(|error| clean_up(error, || discard(client, &cluster, &request)))?;
         let uuid = inline(&container["uuid"]);
         perform(client, &container, "start", super::DEFAULT_TIMEOUT).inspect_err(|error| clean_up(error, || delete(client, &uuid)))?;
         if !self.wait && !self.rm {

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use crate::docker::{
     changes::{self, Change},
     client::{CallError, Client, with_timeout},
-    containers, events, networks, observe, output, rollout, session, volumes,
+    containers, events, networks, observe, output, replicas, rollout, session, volumes,
 };
 
 /// The driver whose clusters run on the member's own engine.
@@ -150,7 +150,10 @@ impl Engine for DockerEngine {
     async fn session(&self, cluster: ClusterId, request: &SessionOpen) -> Result<Session, Error> {
         let open = async {
             let replica = containers::find_owned(&self.client, cluster, request.key.container, request.replica).await?;
-            session::open(self.client.docker()?, &replica.observed.external_id, request).await
+            session::open(self.client.docker()?, &replica.observed.external_id, request).await.map_err(|error| match error {
+                Error::State(message) => Error::State(replicas::named(&message, &replica)),
+                error => error,
+            })
         };
         with_timeout(limit::OPEN, "start the command", open).await
     }

@@ -46,6 +46,11 @@ pub(crate) fn missing(index: u32) -> Error {
     Error::Gone(format!("the container has no replica {}", index.saturating_add(1)))
 }
 
+/// Replaces Docker's ID in one of its messages, so that the user knows to choose another replica.
+pub(super) fn named(message: &str, replica: &Replica) -> String {
+    message.replace(&replica.observed.external_id, &format!("replica {}", replica.index.saturating_add(1)))
+}
+
 /// Returns whether a replica that runs since `started` is only between two crashes.
 pub(crate) fn is_looping(restarts: i64, started: Option<&str>, now: Option<Timestamp>) -> bool {
     let uptime = now.and_then(|now| Some(now.duration_since(started?.parse().ok()?)));

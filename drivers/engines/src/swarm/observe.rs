@@ -43,9 +43,13 @@ fn history(mut tasks: Vec<&Task>) -> Vec<Task> {
 /// Returns the task that shows a replica's state: its newest, or the one whose end the swarm is about to restart it for.
 fn telling(history: &[Task]) -> Option<&Task> {
     let (newest, older) = history.split_last()?;
-    let has_ended = |task: &&Task| matches!(state(task), Some(State::COMPLETE | State::FAILED | State::REJECTED));
     let is_waiting = state(newest).is_some_and(|state| state < State::STARTING);
-    Some(older.last().filter(has_ended).filter(|_| is_waiting).unwrap_or(newest))
+    Some(older.last().filter(|task| is_waiting && has_ended(task)).unwrap_or(newest))
+}
+
+/// Returns whether a task has ended by itself.
+pub(super) fn has_ended(task: &Task) -> bool {
+    matches!(state(task), Some(State::COMPLETE | State::FAILED | State::REJECTED))
 }
 
 /// Returns the version of the container's spec that a task runs.

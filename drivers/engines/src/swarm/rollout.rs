@@ -14,7 +14,7 @@ use drivers_core::{
 
 use super::{
     exits, network,
-    observe::{ObservedService, state, version},
+    observe::{ObservedService, has_ended, state, version},
     ports,
     services::{self, Change},
     spec,
@@ -48,11 +48,10 @@ pub(super) async fn step(
         services::update(client, &observed, desired.id, target(&observed, mark, desired, count)?, desired.spec.registry.as_ref()).await?;
         return Ok(Converging::Changed);
     }
-    let failed = current(&observed, desired).find(|task| matches!(state(task), Some(TaskState::FAILED | TaskState::REJECTED)));
-    if let Some(task) = failed.filter(|_| rollout.starts) {
-        return Err(failure(exits::kill_reason(client, clients, task).await.or_else(|| task.status.as_ref()?.err.clone())));
+    if rollout.starts && has_failed(&observed, desired) {
+        return Err(failure(client, clients, &observed, desired).await);
     }
-    let pending = if rollout.starts { progress(&observed, desired)? } else { None };
+    let pending = progress(&observed, desired).filter(|_| rollout.starts);
     Ok(pending.map_or_else(|| Converging::Done(Box::new(container)), Converging::Waiting))
 }
 
@@ -107,21 +106,39 @@ fn current<'a>(observed: &'a ObservedService, desired: &DesiredContainer) -> imp
     observed.tasks.iter().filter(|task| version(task.spec.as_ref()) == desired.spec.version)
 }
 
-fn failure(reason: Option<String>) -> Error {
-    Error::State(format!("a replica has failed: {}", reason.unwrap_or_default()))
+fn update_state(observed: &ObservedService) -> Option<UpdateState> {
+    observed.service.update_status.as_ref()?.state
+}
+
+fn has_failed(observed: &ObservedService, desired: &DesiredContainer) -> bool {
+    let has = |wanted| current(observed, desired).any(|task| state(task) == Some(wanted));
+    // The swarm also pauses for a job that has ended well.
+    let is_finished_job = !desired.spec.serves() && has(TaskState::COMPLETE);
+    has(TaskState::FAILED) || has(TaskState::REJECTED) || (update_state(observed) == Some(UpdateState::PAUSED) && !is_finished_job)
+}
+
+/// The swarm's own message names only the task's ID, and it may have restarted the replica since.
+async fn failure(client: &Arc<Client>, clients: &DockerConnector, observed: &ObservedService, desired: &DesiredContainer) -> Error {
+    let is_culprit = |task: &&Task| has_ended(task) && version(task.spec.as_ref()) == desired.spec.version;
+    let Some((task, number)) = observed.histories.iter().zip(1..).find_map(|(all, number)| Some((all.iter().rfind(is_culprit)?, number)))
+    else {
+        return Error::State(format!(
+            "a replica has failed: {}",
+            observed.service.update_status.clone().and_then(|update| update.message).unwrap_or_default()
+        ));
+    };
+    let reason = exits::kill_reason(client, clients, task).await.or_else(|| task.status.as_ref()?.err.clone());
+    Error::State(format!(
+        "replica {number} of {} has failed: {}",
+        observed.count(),
+        reason.as_deref().unwrap_or("ended with exit status 0")
+    ))
 }
 
 /// Returns the reason to wait, if there is one.
-fn progress(observed: &ObservedService, desired: &DesiredContainer) -> Result<Option<String>, Error> {
-    let current = || current(observed, desired);
-    let update = observed.service.update_status.clone().unwrap_or_default();
-    let ready = current().filter(|task| matches!(state(task), Some(TaskState::RUNNING | TaskState::COMPLETE))).count();
+fn progress(observed: &ObservedService, desired: &DesiredContainer) -> Option<String> {
+    let ready = current(observed, desired).filter(|task| matches!(state(task), Some(TaskState::RUNNING | TaskState::COMPLETE))).count();
     let count = desired.spec.replica_count();
-    // The swarm also pauses for a job that has ended well.
-    let is_finished_job = !desired.spec.serves() && current().any(|task| state(task) == Some(TaskState::COMPLETE));
-    if update.state == Some(UpdateState::PAUSED) && !is_finished_job {
-        return Err(failure(update.message));
-    }
-    let is_done = u32::try_from(ready) == Ok(count) && update.state != Some(UpdateState::UPDATING);
-    Ok((!is_done).then(|| format!("{ready} of {count} replicas are up to date")))
+    let is_done = u32::try_from(ready) == Ok(count) && update_state(observed) != Some(UpdateState::UPDATING);
+    (!is_done).then(|| format!("{ready} of {count} replicas are up to date"))
 }

@@ -1,5 +1,6 @@
 //! `jeroboam apply` and `jeroboam export`
 
+mod repairs;
 mod round_trip;
 
 use std::fs;

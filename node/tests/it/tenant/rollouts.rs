@@ -100,6 +100,7 @@ fn an_update_keeps_all_volumes_and_a_refused_one_stops_nothing() {
         tenant.fails("container update db --remove cpus --entrypoint no-such-program", 1, "no-such-program");
         tenant.text("container update db -u 0:7 --entrypoint env");
         assert_eq!(inspect(&shown)[0]["State"]["Paused"], true);
+        tenant.fails("container exec db true", 1, "replica 1 is paused");
         tenant.text("container unpause db");
         assert_eq!(tenant.text("container exec db sh -c 'cat /declared/a /own/a /named/a && id -g'"), "7\n");
         assert_eq!(inspect(&shown)[0]["Path"], "env");
@@ -175,7 +176,7 @@ fn rollouts_on_real_nodes_of_a_swarm() {
     with_one_down_at_most(&addresses(&shown), || {
         tenant.text("container update site -e KEY=2 -u 0:7");
         assert_eq!(in_both("touch /tmp/second; echo $KEY $(id -g)"), ["2 7\n"; 2]);
-        tenant.fails("container update site --entrypoint false", 1, "a replica has failed");
+        tenant.fails("container update site --entrypoint true", 1, " of 2 has failed: ");
         tenant.fails("container restart site", 1, "roll back first");
         tenant.text("container rollback site");
     });
