@@ -3,7 +3,14 @@
 //! A golden log holds every entry that the tests of this crate applied at one commit, a history per test. A line is `# test name`, or
 //! `index term time payload digest`. See docs/internals/compatibility.md for how to record one.
 
-use std::{cell::RefCell, fs::File, io::Write as _, path::Path, process};
+use std::{
+    cell::RefCell,
+    collections::BTreeMap,
+    fs::File,
+    io::{BufRead, BufReader, Write as _},
+    path::Path,
+    process,
+};
 
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
@@ -16,6 +23,8 @@ use sha2::{Digest, Sha256};
 struct Replica {
     tables: MemoryTables,
     checksum: u64,
+    /// The hashes of large rows, which would otherwise be computed again at their deletion.
+    large: BTreeMap<Vec<u8>, u64>,
 }
 
 fn hash(parts: [&[u8]; 2]) -> u64 {
@@ -45,12 +54,16 @@ impl View for Replica {
 impl Tables for Replica {
     fn put(&mut self, key: Vec<u8>, value: Vec<u8>) {
         self.delete(key.clone());
-        self.checksum ^= hash([&key, &value]);
+        let row = hash([&key, &value]);
+        self.checksum ^= row;
+        if value.len() > 4096 {
+            self.large.insert(key.clone(), row);
+        }
         self.tables.put(key, value);
     }
 
     fn delete(&mut self, key: Vec<u8>) {
-        self.checksum ^= self.tables.rows().get(&key).map_or(0, |value| hash([&key, value]));
+        self.checksum ^= self.tables.rows().get(&key).map_or(0, |value| self.large.remove(&key).unwrap_or_else(|| hash([&key, value])));
         self.tables.delete(key);
     }
 }
@@ -97,50 +110,65 @@ pub(crate) fn record(entry: &Entry<'_>) {
 }
 
 /// Replays a log and returns the number of its entries, or a description of the first one that differs.
-fn replay(log: &str) -> Result<usize, String> {
-    let (mut replica, mut test, mut entries) = (Replica::default(), "", 0);
-    for line in log.lines() {
+fn replay(mut log: impl BufRead) -> Result<usize, String> {
+    let (mut replica, mut test, mut entries) = (Replica::default(), String::new(), 0);
+    // A log has hundreds of megabytes, so the buffers are reused.
+    let (mut line, mut payload) = (String::new(), Vec::new());
+    loop {
+        line.clear();
+        if log.read_line(&mut line).unwrap() == 0 {
+            return Ok(entries);
+        }
+        let line = line.trim_end();
         if let Some(name) = line.strip_prefix("# ") {
-            (replica, test) = (Replica::default(), name);
+            (replica, test) = (Replica::default(), name.to_owned());
             continue;
         }
-        let [index, term, at_ms, payload, expected] = line.split(' ').collect::<Vec<_>>().try_into().unwrap();
-        let payload = HEXLOWER.decode(payload.as_bytes()).unwrap();
-        let entry = Entry { index: index.parse().unwrap(), term: term.parse().unwrap(), at_ms: at_ms.parse().unwrap(), payload: &payload };
+        let (line, expected) = line.rsplit_once(' ').unwrap();
+        let [index, term, at_ms, hex] = line.splitn(4, ' ').collect::<Vec<_>>().try_into().unwrap();
+        if payload.len() < hex.len() / 2 {
+            payload = vec![0; hex.len() / 2];
+        }
+        let length = HEXLOWER.decode_mut(hex.as_bytes(), &mut payload[..hex.len() / 2]).unwrap();
+        let payload = &payload[..length];
+        let entry = Entry { index: index.parse().unwrap(), term: term.parse().unwrap(), at_ms: at_ms.parse().unwrap(), payload };
         let found = replica.apply(&entry);
         if found.as_deref() != Ok(expected) {
-            let proposal = format!("{:?}", Proposal::decode(payload.as_slice()));
+            let proposal = format!("{:?}", Proposal::decode(payload));
             return Err(format!("entry {index} of {test} gives {found:?}, not {expected}: {proposal:.2000}"));
         }
         entries += 1;
     }
-    Ok(entries)
 }
 
-fn golden_log(version: u32) -> String {
+fn golden_log(version: u32) -> (process::Child, impl BufRead) {
     let path = Path::new("../tests/compat/fixtures").join(format!("v{version}/golden.log.gz"));
-    let output = process::Command::new("gzip").arg("-dc").arg(path).output().unwrap();
-    assert!(output.status.success(), "no golden log for cluster version {version}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
+    let mut gzip = process::Command::new("gzip").arg("-dc").arg(path).stdout(process::Stdio::piped()).spawn().unwrap();
+    let log = BufReader::with_capacity(64 << 10, gzip.stdout.take().unwrap());
+    (gzip, log)
 }
 
 #[test]
 fn apply_is_unchanged_at_every_cluster_version() {
     for version in version::FIRST..=model::VERSION {
-        let replayed = replay(&golden_log(version));
+        let (mut gzip, log) = golden_log(version);
+        let replayed = replay(log);
+        let is_whole = gzip.wait().unwrap().success();
         assert!(replayed.is_ok(), "apply has changed at cluster version {version}; put the change behind a version::Gate: {replayed:?}");
+        assert!(is_whole, "the golden log of cluster version {version} is missing or damaged");
         assert!(replayed.unwrap() > 10_000, "the golden log of version {version} is too short to cover apply");
     }
 }
 
 #[test]
 fn a_replay_notices_one_differing_row() {
-    let log = golden_log(version::FIRST);
-    let mut lines: Vec<String> = log.lines().take(3).map(str::to_owned).collect();
-    assert_eq!(replay(&lines.join("\n")), Ok(2));
+    let (mut gzip, log) = golden_log(version::FIRST);
+    let mut lines: Vec<String> = log.lines().take(3).map(Result::unwrap).collect();
+    gzip.wait().unwrap();
+    assert_eq!(replay(lines.join("\n").as_bytes()), Ok(2));
     // Another log time changes only the row of single values.
     let mut fields: Vec<&str> = lines[2].split(' ').collect();
     fields[2] = "987654321";
     lines[2] = fields.join(" ");
-    assert!(replay(&lines.join("\n")).unwrap_err().starts_with("entry 1 of "));
+    assert!(replay(lines.join("\n").as_bytes()).unwrap_err().starts_with("entry 1 of "));
 }

@@ -60,9 +60,19 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         // Otherwise its owner would create the removed containers again.
         let _accepted = self.deletion.output();
-        let script = "docker ps -aq --filter $0 | xargs -r docker rm -fv; docker network ls -q --filter $0 | xargs -r docker network rm
-            docker volume ls -q --filter $0 | xargs -r docker volume rm";
-        let _removed = Command::new("sh").args(["-c", script, &format!("label=jeroboam.cluster={}", self.uuid)]).output();
+        let filter = format!("label=jeroboam.cluster={}", self.uuid);
+        let output = |arguments: Vec<&str>| Command::new("docker").args(arguments).output().map(|output| output.stdout).unwrap_or_default();
+        for (list, remove) in [("ps -aq", "rm -fv"), ("network ls -q", "network rm"), ("volume ls -q", "volume rm")] {
+            // A removal fails while the owner is at the same container, and the chaos campaigns refuse an engine with leftovers.
+            for _ in 0..100 {
+                let ids = output(list.split(' ').chain(["--filter", &filter]).collect());
+                if ids.is_empty() {
+                    break;
+                }
+                output(remove.split(' ').chain(String::from_utf8_lossy(&ids).lines()).collect());
+                std::thread::park_timeout(Duration::from_millis(100));
+            }
+        }
     }
 }
 
