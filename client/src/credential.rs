@@ -86,7 +86,7 @@ impl Credential {
         let credential: Value =
             serde_json::from_slice(&response.body).map_err(|error| Error::Unreachable(format!("invalid response: {error}")))?;
         if let Some(Err(error)) = file.map(|file| store(&file, &credential)) {
-            eprintln!("jeroboam: warning: cannot cache the credential: {error}");
+            note!("jeroboam: warning: cannot cache the credential: {error}");
         }
         self.output.print(&credential, &format!("{credential}\n"))
     }

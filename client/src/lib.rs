@@ -1,6 +1,13 @@
 //! The tenants' commands, and their client of the REST API. Both `jeroboam` and the small `jeroboam-client` have them.
 //!
 //! This crate depends on no part of a member, so it builds without RocksDB.
+#![deny(clippy::print_stderr, reason = "it panics if the reader has gone; use `note!`")]
+
+/// Prints a line on standard error. If that is closed, as after `2>&1 | head`, the command still finishes its work.
+#[macro_export]
+macro_rules! note {
+    ($($format:tt)*) => { $crate::write_note(&(format!($($format)*) + "\n")) };
+}
 
 pub mod api;
 pub mod commands;
@@ -72,6 +79,11 @@ pub trait Selection {
 fn program() -> &'static str {
     const SMALL: &str = "jeroboam-client";
     if std::env::args_os().next().is_some_and(|path| Path::new(&path).ends_with(SMALL)) { SMALL } else { "jeroboam" }
+}
+
+/// Like [`note!`], without ending the line.
+pub fn write_note(text: &str) {
+    let _closed = std::io::Write::write_all(&mut std::io::stderr(), text.as_bytes());
 }
 
 /// Parses the value of a flag.

@@ -52,5 +52,5 @@ fn main() -> ExitCode {
         Command::Credential(credential) => credential.run(&cloud).map(|()| 0),
         Command::Completion(completion) => completion.run::<Cloud>(Cli::command()).map(|()| 0),
     };
-    status.inspect_err(|error| eprintln!("jeroboam: {error}")).unwrap_or_else(|error| error.exit_code()).into()
+    status.inspect_err(|error| jeroboam_client::note!("jeroboam: {error}")).unwrap_or_else(|error| error.exit_code()).into()
 }

@@ -16,7 +16,7 @@ pub(crate) fn is_attended() -> bool {
 
 /// Asks a question whose default answer is no.
 pub(crate) fn agrees(question: &str) -> Result<bool, Error> {
-    eprint!("{question} [y/N] ");
+    crate::write_note(&format!("{question} [y/N] "));
     let mut answer = String::new();
     stdin().read_line(&mut answer).map_err(Error::system("standard input"))?;
     Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
@@ -30,10 +30,10 @@ pub(crate) fn read_secret(prompt: &str) -> io::Result<Option<String>> {
     silent.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
     silent.special_codes[SpecialCodeIndex::VEOL] = original.special_codes[SpecialCodeIndex::VINTR];
     termios::tcsetattr(stdin(), OptionalActions::Flush, &silent)?;
-    eprint!("{prompt}");
+    crate::write_note(prompt);
     let mut line = [0; LINE_MAX];
     let length = rustix::io::read(stdin(), &mut line);
     termios::tcsetattr(stdin(), OptionalActions::Now, &original)?;
-    eprintln!();
+    note!("");
     Ok(line[..length?].strip_suffix(b"\n").filter(|line| !line.is_empty()).map(|line| String::from_utf8_lossy(line).into_owned()))
 }

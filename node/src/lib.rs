@@ -15,6 +15,7 @@
 //! * Raft has its own runtime and thread; nothing else is spawned there.
 //! * `shutdown` stops what `boot` started, in reverse order and with a time limit per step; no task outlives its runtime.
 //! * Every failure ends the process with a one-line message and an exit status ([`Error`]).
+#![deny(clippy::print_stderr, reason = "it panics if the reader has gone; use `jeroboam_client::note!`")]
 
 mod alarms;
 mod audit;

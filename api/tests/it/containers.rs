@@ -56,6 +56,27 @@ async fn container_create_stop_and_actions() {
 }
 
 #[tokio::test]
+async fn a_request_that_names_a_cluster_reaches_no_container_of_another() {
+    let server = with_bay().await;
+    server.post("/v1/bays", r#"{"name":"staging","baymodel_id":"t"}"#).send().await.is(201);
+    settled(&server, "/v1/bays/staging", "CREATE_COMPLETE").await;
+    let create = |bay: &str| server.post("/v1/containers", &json!({"name": "db", "image": "busybox", "bay_uuid": bay}).to_string()).send();
+    let production = create("bay").await.is(201).json();
+    for container in ["db", production["uuid"].as_str().unwrap()] {
+        for bay in ["staging", "nowhere"] {
+            let path = format!("/v1/containers/{container}?bay_ident={bay}");
+            server.get(&path).send().await.is(404);
+            server.patch(&path, r#"[{"op":"replace","path":"/name","value":"d"}]"#).send().await.is(404);
+            server.ask("DELETE", &path).send().await.is(404);
+        }
+    }
+    let staging = create("staging").await.is(201).json();
+    assert_eq!(server.get("/v1/containers/db?bay_ident=staging").send().await.is(200).json()["uuid"], staging["uuid"]);
+    server.ask("DELETE", "/v1/containers/db?bay_ident=staging").send().await.is(204);
+    assert_eq!(server.get("/v1/containers/db").send().await.is(200).json()["uuid"], production["uuid"]);
+}
+
+#[tokio::test]
 async fn a_rollback_restores_the_last_settled_spec() {
     let server = with_bay().await;
     server.post("/v1/containers", r#"{"name":"c","image":"busybox","bay_uuid":"bay","environment":{"A":"1"}}"#).send().await.is(201);

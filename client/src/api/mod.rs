@@ -158,7 +158,7 @@ impl Api {
                 return Err(Error::Unreachable(problem + doubt));
             }
             if backoff == FIRST_BACKOFF {
-                eprintln!("retrying for up to {} s: {problem}", self.patience.as_secs());
+                note!("retrying for up to {} s: {problem}", self.patience.as_secs());
             }
             self.current.set((self.current.get() + 1) % self.sessions.len());
             tokio::time::sleep(wait).await;
@@ -169,7 +169,7 @@ impl Api {
     fn print_warnings(&self, response: &HttpResponse) {
         for warning in response.headers.get_all("jeroboam-warning").iter().filter_map(|value| value.to_str().ok()) {
             if self.warned.borrow_mut().insert(warning.to_owned()) {
-                eprintln!("jeroboam: warning: {}", printable(warning));
+                note!("jeroboam: warning: {}", printable(warning));
             }
         }
     }
@@ -194,7 +194,7 @@ impl Api {
 /// Starts a runtime for calls to the cloud, and warns if they will not verify certificates.
 pub fn cloud_runtime(profile: &Profile) -> Result<Runtime, Error> {
     if profile.is_insecure() {
-        eprintln!("jeroboam: warning: server certificates are not verified, because the cloud's settings turn that off");
+        note!("jeroboam: warning: server certificates are not verified, because the cloud's settings turn that off");
     }
     tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::system("failed to start the async runtime"))
 }

@@ -67,7 +67,7 @@ impl Access {
             Self::Kubeconfig { cluster, role, file, merge } => {
                 let is_printed = file.as_ref().is_some_and(|file| file.as_os_str() == "-");
                 if is_printed && *merge {
-                    eprintln!("jeroboam: warning: --merge has no effect with --file -");
+                    note!("jeroboam: warning: --merge has no effect with --file -");
                 }
                 let merged = (*merge && !is_printed).then(|| client.api.send(&Request::get(&["clusters", cluster])?)).transpose()?;
                 let cluster = merged.as_ref().and_then(|found| found.body["uuid"].as_str()).unwrap_or(cluster);

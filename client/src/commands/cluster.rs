@@ -243,7 +243,7 @@ fn list(client: &Client, name: Option<&str>, status: Option<&str>, width: &Width
         Some(result) => result,
     }?;
     if !width.is_wide() && rows.iter().any(|row| row["project_id"] != rows[0]["project_id"]) {
-        eprintln!("jeroboam: warning: these clusters belong to several projects; --wide shows them");
+        note!("jeroboam: warning: these clusters belong to several projects; --wide shows them");
     }
     client.output.print(&rows, &width.list(&rows, &COLUMNS, "project_id"))
 }

@@ -47,7 +47,7 @@ pub(super) fn warn_if_used(api: &Api, collection: &str, name: &str) -> bool {
     };
     if is_used {
         let noun = if collection == TEMPLATES { "template" } else { collection.trim_end_matches('s') };
-        eprintln!("jeroboam: warning: a {noun} named {} already exists; commands need the UUID to tell them apart", printable(name));
+        note!("jeroboam: warning: a {noun} named {} already exists; commands need the UUID to tell them apart", printable(name));
     }
     is_used
 }

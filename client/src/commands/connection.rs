@@ -49,7 +49,7 @@ impl Connection {
             return Err(Error::Usage("--url and JEROBOAM_URL cannot be combined with --data-dir or --set".to_owned()));
         }
         if selection.has_configuration() && (!self.url.is_empty() || selection.cloud_name().is_some()) {
-            eprintln!("jeroboam: warning: --config (-c) and --set configure a member, and have no effect on this request");
+            note!("jeroboam: warning: --config (-c) and --set configure a member, and have no effect on this request");
         }
         let api = match self.profile(selection)? {
             Some(profile) => Api::new(&profile, &self.url, self.retry_for)?,

@@ -62,7 +62,7 @@ impl Origin<'_> {
         if !is_used || named(&file["clusters"], name).is_none_or(|old| self.replaces(&old["cluster"], new)) {
             return name.to_owned();
         }
-        eprintln!("jeroboam: warning: {name} is kept for another cluster; `kubectl config delete-context {name}` frees the name");
+        note!("jeroboam: warning: {name} is kept for another cluster; `kubectl config delete-context {name}` frees the name");
         format!("{name}-{}", inline(&self.cluster["uuid"]))
     }
 }
@@ -144,7 +144,7 @@ impl Lock {
 impl Drop for Lock {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_file(&self.0) {
-            eprintln!("jeroboam: warning: failed to remove {}: {error}", self.0.display());
+            note!("jeroboam: warning: failed to remove {}: {error}", self.0.display());
         }
     }
 }

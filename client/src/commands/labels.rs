@@ -16,7 +16,7 @@ pub(super) fn split(flags: &[Pair]) -> Vec<Pair> {
     for (key, value) in &labels {
         // Magnum's labels have an underscore, and the keys within Kubernetes' options have none.
         if let Some(inner) = value.split(SEPARATORS).skip(1).filter_map(leading_key).find(|inner| inner.contains('_')) {
-            eprintln!("jeroboam: warning: {inner} is part of the value of {}; if it is a label, give it its own flag", printable(key));
+            note!("jeroboam: warning: {inner} is part of the value of {}; if it is a label, give it its own flag", printable(key));
         }
     }
     labels

@@ -82,7 +82,7 @@ pub(super) async fn follow(client: &Client, request: Request) -> Result<End, Err
             };
             empty_streams = 0;
             if text.contains(char::REPLACEMENT_CHARACTER) && !std::mem::replace(&mut has_warned, true) {
-                eprintln!("jeroboam: warning: logs are text, so bytes that are not UTF-8 were replaced; `container exec` keeps them");
+                note!("jeroboam: warning: logs are text, so bytes that are not UTF-8 were replaced; `container exec` keeps them");
             }
             match std::io::stdout().write_all(text.as_bytes()).and_then(|()| std::io::stdout().flush()) {
                 Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(End::ClosedPipe),

@@ -118,7 +118,7 @@ impl<'a> Progress<'a> {
             event["object"] == "ownership" || event["type"] == "cluster.observed" || (is_step && event["reason"].is_null())
         };
         let is_wanted = |event: &Value| self.only.is_none_or(|operation| event["operation"] == operation);
-        events.iter().filter(|event| is_wanted(event) && !is_routine(event)).for_each(|event| eprintln!("{}", describe(event)));
+        events.iter().filter(|event| is_wanted(event) && !is_routine(event)).for_each(|event| note!("{}", describe(event)));
         Ok(events)
     }
 
@@ -142,7 +142,7 @@ impl<'a> Progress<'a> {
 
     fn print_change(&mut self, subject: &str, line: &str) {
         if self.printed.insert(subject.to_owned(), line.to_owned()).is_none_or(|last| last != line) && !line.is_empty() {
-            eprintln!("{subject}: {line}");
+            note!("{subject}: {line}");
         }
     }
 }

@@ -25,16 +25,16 @@ pub(super) struct Serving {
     #[arg(long, value_name = "COMMAND")]
     health_cmd: Option<String>,
     /// The time between two health checks [default: 10s]
-    #[arg(long, value_name = "DURATION", requires = "health_cmd", value_parser = parse_seconds)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     health_interval: Option<u64>,
     /// The time limit of one health check [default: 10s]
-    #[arg(long, value_name = "DURATION", requires = "health_cmd", value_parser = parse_seconds)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     health_timeout: Option<u64>,
     /// The number of consecutive failures that make the container unhealthy [default: 3]
-    #[arg(long, value_name = "COUNT", requires = "health_cmd")]
+    #[arg(long, value_name = "COUNT")]
     health_retries: Option<u32>,
     /// The time after a start in which failures do not count
-    #[arg(long, value_name = "DURATION", requires = "health_cmd", value_parser = parse_seconds)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     health_start_period: Option<u64>,
     /// Pull the image as this user of its registry
     #[arg(long, value_name = "NAME", requires = "registry_password_file")]
@@ -75,10 +75,19 @@ impl Serving {
         body["ports"] = json!(Some(&self.publish).filter(|ports| !ports.is_empty()));
         body["restart_policy"] = json!(self.restart);
         body["replicas"] = json!(self.replicas);
-        body["health_check"] = json!(self.health_cmd.as_ref().map(|_| health_check));
+        body["health_check"] =
+            json!(Some(&health_check).filter(|check| check.as_object().into_iter().flatten().any(|(_, value)| !value.is_null())));
         body["registry"] = json!(password.map(|password| json!({"username": self.registry_user, "password": password})));
         Ok(())
     }
+}
+
+/// An update takes the command from the container's present check, so clap cannot require it.
+pub(super) fn require_health_command(check: &Value) -> Result<(), Error> {
+    if check.is_object() && check["command"].is_null() {
+        return Err(Error::Usage("the container has no health check; give --health-cmd too".to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns `ADDRESS->PORT/PROTOCOL` for each published address of a container.

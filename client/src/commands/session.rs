@@ -168,7 +168,7 @@ fn collect(client: &Client, action: Request) -> Result<u8, Error> {
             if !client.output.json {
                 return Err(Error::Refused(format!("the command has run, with exit status {}, but {damage}", result["exit_code"])));
             }
-            eprintln!("jeroboam: warning: {damage}; omit --json for the exact bytes");
+            note!("jeroboam: warning: {damage}; omit --json for the exact bytes");
         }
     }
     super::exit_status(&result)
@@ -206,7 +206,7 @@ impl Interaction {
         let request = Request::new(Method::POST, &[collection, uuid, "sessions"])?.json(body).waits_for_engine();
         let mut events = match (client.api.block_on(client.api.try_open(&request, action.is_some()))?, action) {
             (Err(reason), Some(action)) => {
-                eprintln!("jeroboam: warning: {reason}, so the output is text of at most 1 MiB, with standard error mixed in");
+                note!("jeroboam: warning: {reason}, so the output is text of at most 1 MiB, with standard error mixed in");
                 return collect(client, action.instead_of(&request));
             }
             (stream, _) => Events::new(stream.map_err(Error::Refused)?),

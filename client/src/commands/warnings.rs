@@ -8,14 +8,14 @@ use crate::api::{Api, Request};
 /// Prints those that an accepted request has caused after a log index.
 pub(super) fn of_request(api: &Api, cluster: &str, after: u64, request: &Request) {
     for event in read(api, cluster, after).iter().filter(|event| event["global_request_id"] == request.global_id()) {
-        eprintln!("jeroboam: warning: {}", text(event));
+        note!("jeroboam: warning: {}", text(event));
     }
 }
 
 /// Prints each with its time, because a later change may have removed its cause.
 pub(super) fn of_cluster(api: &Api, cluster: &str) {
     for event in read(api, cluster, 0) {
-        eprintln!("jeroboam: warning of {}: {}", inline(&event["time"]), text(&event));
+        note!("jeroboam: warning of {}: {}", inline(&event["time"]), text(&event));
     }
 }
 

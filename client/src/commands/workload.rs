@@ -75,7 +75,7 @@ pub(crate) struct Target {
     /// Its name or UUID
     #[arg(value_name = "NAME")]
     workload: String,
-    /// Its cluster, if several have one of that name
+    /// Look for it only in this cluster
     #[arg(long)]
     cluster: Option<String>,
 }

@@ -316,6 +316,9 @@ impl Step {
                 |nodes| Observation { cluster: self.cluster, epoch: self.epoch, nodes, nodes_seen: true, ..Observation::default() };
             end.seen = self.release_nodes().await.filter(|_| end.ends.is_some()).map(observation);
         }
+        if kind == Kind::ContainerUpdate && end.ends == Some(State::Failed.into()) {
+            end.seen = Box::pin(self.observe_container()).await;
+        }
         let failure = end.reason.clone().filter(|_| end.outcome() != StepOutcome::Done);
         self.report(end).await?;
         Ok((attempt_result, failure))
@@ -356,6 +359,15 @@ impl Step {
         if self.plan.name != cluster::decide::RETURN {
             end.left.extend(cluster::deposit::leftover(&self.shared, desired.id));
         }
+    }
+
+    /// Polls have skipped the container during its update, so its record would still show the replicas from before.
+    async fn observe_container(&self) -> Option<Observation> {
+        let Act::Container { engine, container, .. } = &self.act else { return None };
+        let caller = self.shared.caller(self.cluster, self.epoch, "finish").at(self.operation.id, "finish");
+        let seen = self.overtaken.run_until_cancelled(caller.makes(engine.container(container.id))).await?.ok()??;
+        let containers = vec![workload::act::container_observation(container, &seen)];
+        Some(Observation { cluster: self.cluster, epoch: self.epoch, containers, ..Observation::default() })
     }
 
     /// Observes a created or updated cluster, so that one entry ends both step and operation. On failure the worker observes it again.

@@ -9,7 +9,7 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
     if let Err(error) = node::faults::from_environment() {
-        eprintln!("jeroboam: {error}");
+        jeroboam_client::note!("jeroboam: {error}");
         return ExitCode::from(2);
     }
     node::cli::main(std::env::args_os())

@@ -145,7 +145,7 @@ impl Backup {
             }
             let saved = Description::new(file, source.receive(&mut out, |_, _| Ok(()), stop)?);
             out.flush().map_err(Error::system("standard output"))?;
-            eprint!("saved to standard output\n{}", saved.text());
+            jeroboam_client::write_note(&format!("saved to standard output\n{}", saved.text()));
             return Ok(());
         }
         let failed = || Error::system(file.display().to_string());
@@ -240,7 +240,7 @@ async fn restore_into(directory: &Path, backup: Reader<impl Read>, group: NewGro
         && !existed
         && let Err(error) = std::fs::remove_dir_all(directory)
     {
-        eprintln!("jeroboam: warning: failed to remove {}: {error}", directory.display());
+        jeroboam_client::note!("jeroboam: warning: failed to remove {}: {error}", directory.display());
     }
     restored
 }

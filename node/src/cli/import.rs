@@ -121,7 +121,7 @@ impl Conf {
         }
         output.print(&translation, translation.config.as_deref().unwrap_or_default())?;
         if !output.json {
-            eprint!("{}", translation.remarks());
+            jeroboam_client::write_note(&translation.remarks());
         }
         Ok(())
     }

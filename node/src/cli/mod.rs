@@ -168,7 +168,7 @@ fn exit_status(arguments: impl IntoIterator<Item = OsString>) -> u8 {
         Ok(code) => code,
         Err(error) => {
             let hint = hint::detach(&arguments).filter(|_| error.exit_code() == 2 && cli.common.data_dir.is_some());
-            eprintln!("jeroboam: {error}{}", hint.map(|hint| format!("; {hint}")).unwrap_or_default());
+            jeroboam_client::note!("jeroboam: {error}{}", hint.map(|hint| format!("; {hint}")).unwrap_or_default());
             error.exit_code()
         }
     }

@@ -60,7 +60,7 @@ impl Policy {
         let config = Layers::load(&common.sources(Vec::new())?)?.policy()?;
         let rules = identity::rules(config.as_deref())?;
         for warning in rules.warnings() {
-            eprintln!("jeroboam: warning: {warning}");
+            jeroboam_client::note!("jeroboam: warning: {warning}");
         }
         match self {
             Self::Check(check) => check.run(&rules, output),
@@ -86,7 +86,7 @@ impl Check {
             ..Target::default()
         };
         if let Some(rule) = self.rule.as_deref().filter(|rule| rules.rules().all(|(name, _)| name != *rule)) {
-            eprintln!("jeroboam: warning: there is no rule {rule}; see: jeroboam policy list");
+            jeroboam_client::note!("jeroboam: warning: there is no rule {rule}; see: jeroboam policy list");
         }
         match &self.rule {
             Some(rule) if rules.allows(&caller, rule, &target) => {

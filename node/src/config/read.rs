@@ -303,9 +303,9 @@ impl Reader<'_> {
         let password = self.file(key, input::read_password)?;
         // Probably a mistake, but a password may contain line breaks. Logging has not started yet.
         if password.contains(['\n', '\r']) {
-            eprintln!("jeroboam: warning: {key} {} has several lines; all of them are used as the password", self.text(key)?);
+            jeroboam_client::note!("jeroboam: warning: {key} {} has several lines; all of them are used as the password", self.text(key)?);
         } else if password.is_empty() {
-            eprintln!("jeroboam: warning: {key} {} is empty", self.text(key)?);
+            jeroboam_client::note!("jeroboam: warning: {key} {} is empty", self.text(key)?);
         }
         Ok(password.to_string())
     }

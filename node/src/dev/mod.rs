@@ -93,7 +93,7 @@ impl DevServer {
 
     /// Prepares a listening server for its first commands, which find it until the result is dropped. It can serve without any of this.
     pub(crate) fn open_for_clients(&self) -> Option<NamedTempFile> {
-        let warn = |problem: String| eprintln!("jeroboam: warning: {problem}");
+        let warn = |problem: String| jeroboam_client::note!("jeroboam: warning: {problem}");
         // These start their own runtimes, which the caller's thread cannot.
         std::thread::scope(|scope| {
             scope.spawn(|| self.check_docker().unwrap_or_else(warn));

@@ -96,7 +96,7 @@ impl Records {
         let (record_dir, tls_dir) = (layers.path("cluster.record_dir")?, layers.path("peer.tls_dir")?);
         let records = Self { replaces, ..Self::new(&layers.data_dir()?, record_dir.as_deref(), tls_dir.as_deref(), address) };
         if let Err(reason) = records.write(group, member, &BTreeMap::new(), 0) {
-            eprintln!("jeroboam: warning: {reason}");
+            jeroboam_client::note!("jeroboam: warning: {reason}");
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use futures::StreamExt;
 use model::{
-    Class, Command, NamePage, Page, View, cluster,
+    Class, Command, Found, Ident, NamePage, Page, View, cluster,
     cluster_secrets::DataKey,
     command::{ContainerAct, ContainerCreate},
     container::{Container, ContainerSpec, query},
@@ -64,7 +64,7 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> 
     let reading = call.read().await?;
     let (view, scope) = (&*reading.view, call.own_scope());
     let marker = match pager.marker {
-        Some(uuid) => Some(require_one(query::find(view, model::Ident::Id(uuid), scope)?, NOUN, &uuid.to_string())?),
+        Some(uuid) => Some(require_one(query::find(view, Ident::Id(uuid), scope)?, NOUN, &uuid.to_string())?),
         None => None,
     };
     let rows = match cluster {
@@ -104,9 +104,24 @@ async fn locate(call: &Call<'_>, containers: &mut [Container]) -> Result<(), Err
     host::locate(&*call.read_local().await?.view, containers)
 }
 
-/// Finds a container in the caller's project and checks `rule` on it.
+/// Finds a container in the caller's project, and in the cluster `bay_ident` if the request names one. Checks `rule` on it.
 pub(super) fn find(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) -> Result<Container, Error> {
-    let container: Container = require_one(query::find(view, ident(name), call.own_scope())?, NOUN, name)?;
+    let scope = call.own_scope();
+    let container: Container = match call.query.get("bay_ident") {
+        None => require_one(query::find(view, ident(name), scope)?, NOUN, name)?,
+        Some(cluster) => {
+            let id = require_one(cluster::query::find(view, ident(cluster), scope)?, "cluster", cluster)?.id;
+            let found = match ident(name) {
+                Ident::Id(uuid) => query::find(view, Ident::Id(uuid), scope)?.one().filter(|container| container.cluster == id).into(),
+                Ident::Name(name) => {
+                    let mut all = query::of_cluster(view, id, &Page::ALL)?;
+                    all.retain(|container| container.spec.name == name && scope.sees(&container.project_id));
+                    Found::among(all, |container| Some(container.id.to_string()))
+                }
+            };
+            require_one(found, NOUN, &format!("{name} of cluster {cluster}"))?
+        }
+    };
     call.allow_to(rule, (&container.project_id, &container.user_id), container.id.uuid(), &container.spec.name)?;
     // Most callers keep the container while they wait for its owner.
     call.memory.grow_to(estimate::request(container.encoded_len()))?;

@@ -80,7 +80,10 @@ impl<'a> From<&'a Container> for ServingResponse<'a> {
         let (spec, serving) = (&container.spec, container.serving.as_ref());
         let port = |port: &Port| {
             let endpoints = serving.into_iter().flat_map(|serving| &serving.endpoints);
-            let own = endpoints.filter(|endpoint| endpoint.udp == port.udp && port.host_ports().contains(&endpoint.port));
+            // Until an update has succeeded, old replicas answer on their former host ports.
+            let former = container.held_ports.iter().filter(|held| (held.container_port, held.udp) == (port.container_port, port.udp));
+            let is_own = |number| former.clone().chain([port]).any(|known| known.host_ports().contains(number));
+            let own = endpoints.filter(|endpoint| endpoint.udp == port.udp && is_own(&endpoint.port));
             let addresses = own.map(address).collect();
             PortResponse { container_port: port.container_port, host_port: port.host_port, protocol: port.protocol(), addresses }
         };

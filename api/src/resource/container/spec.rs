@@ -24,7 +24,7 @@ pub(super) fn read(fields: &mut Fields, others: ContainerSpec) -> ContainerSpec 
     let image = if fields.has("image_id") && !fields.has("image") { "image_id" } else { "image" };
     let memory = fields.text("memory").some();
     if memory.as_deref().is_some_and(|memory| bytes_of(memory).is_none_or(|bytes| bytes < MEMORY_MIN)) {
-        fields.add_error("memory must be a number with the unit b, k, m or g, and 4m at least");
+        fields.add_error("memory must be a whole number with the unit b, k, m or g, such as 1536m, and 4m at least");
     }
     let millicpus = fields.text("cpus").some().map(|text| millicpus(&text));
     if millicpus == Some(None) {

@@ -56,7 +56,7 @@ impl Pass<'_> {
                     return pass.create_container(entry, cluster);
                 }
                 if pass.is_dry() && (live["state"] == "stopped" || live["state"] == "paused") {
-                    eprintln!("jeroboam: warning: container {} is {}, and is left so", inline(&live["name"]), inline(&live["state"]));
+                    note!("jeroboam: warning: container {} is {}, and is left so", inline(&live["name"]), inline(&live["state"]));
                 }
                 pass.update_container(entry, &live)
             })?;
@@ -141,7 +141,7 @@ impl Pass<'_> {
         if self.defer(&request) {
             return Ok(());
         }
-        eprintln!("container {}: starting", inline(&entry.value["name"]));
+        note!("container {}: starting", inline(&entry.value["name"]));
         let created = await_creation(self.client, &request)?;
         self.yield_to_earlier(CONTAINERS, &project::containers(api, cluster)?, uuid(&created))?;
         self.start_container(&created)

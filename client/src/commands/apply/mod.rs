@@ -69,7 +69,7 @@ impl Apply {
             let after = Pass::run(&client, self, &file, None)?;
             problems = [after.problems, after.mistakes].concat();
             for line in &after.diff {
-                eprintln!("jeroboam: warning: still differs: {}", printable(line));
+                note!("jeroboam: warning: still differs: {}", printable(line));
             }
         }
         // A plan may be the repair, so it must not fail for the present state.
@@ -85,7 +85,7 @@ impl Apply {
         if has_failed {
             return Err(Error::Refused(problems.join("\n")));
         }
-        problems.iter().for_each(|problem| eprintln!("jeroboam: warning: {problem}"));
+        problems.iter().for_each(|problem| note!("jeroboam: warning: {problem}"));
         Ok(())
     }
 

@@ -59,7 +59,8 @@ impl Reader<'_> {
         let text = node.text().unwrap_or_default();
         match kind {
             _ if node.custom_tag().is_some() => Err("starts with a YAML tag (!); put the value in quotes".into()),
-            _ if node.is_null() => Err("has no value; give one, or leave it out to keep the present one".into()),
+            Type::TextOrEmpty if node.is_null() => Err("has no value; give one, or \"\" for an empty one".into()),
+            _ if node.is_null() => Err("has no value; give one, or remove the key".into()),
             Type::Text if node.text() == Some("") => Err("must not be empty".into()),
             Type::Text | Type::TextOrEmpty => self.text(node),
             Type::Choice(words) => words.contains(&text).then(|| text.into()).ok_or_else(|| format!("must be one of {}", words.join(", "))),

@@ -59,6 +59,7 @@ impl Create {
             "volumes": Some(&self.volume).filter(|volumes| !volumes.is_empty()),
         });
         self.settings.add_to(&mut body)?;
+        crate::commands::serving::require_health_command(&body["health_check"])?;
         if let Some(name) = &self.name {
             self.consent.ask_if_used(&client.api, CONTAINERS, name)?;
         }

@@ -59,10 +59,10 @@ fn read_file(file: &Path) -> Result<Map<String, Value>, Error> {
         let place = printable(&format!("{}, line {number}", file.display()));
         let Some((name, value)) = parse_line(line).map_err(|error| Error::Usage(format!("{place}: {error}")))? else { continue };
         if let Some(part) = surprise(&value) {
-            eprintln!("jeroboam: warning: {place}: as with Docker, the value of {name} keeps {part}");
+            note!("jeroboam: warning: {place}: as with Docker, the value of {name} keeps {part}");
         }
         if variables.insert(name.clone(), value.into()).is_some() {
-            eprintln!("jeroboam: warning: {place}: this value of {name} replaces an earlier one");
+            note!("jeroboam: warning: {place}: this value of {name} replaces an earlier one");
         }
     }
     Ok(variables)

@@ -97,7 +97,7 @@ pub(crate) enum Container {
 pub(crate) struct Target {
     /// The container's name or UUID
     container: String,
-    /// Its cluster, if several have a container of that name
+    /// Look for it only in this cluster
     #[arg(long)]
     cluster: Option<String>,
 }
@@ -120,7 +120,7 @@ pub(super) fn await_creation(client: &Client, request: &Request) -> Result<Value
             tokio::time::sleep(4 * super::events::POLL).await;
             let listed = client.api.send_async(&problems).await.ok()?.body;
             if let Some(own) = listed[CONTAINERS].as_array()?.iter().find(|row| row["state"] == "creating" && row["image"] == *image) {
-                eprintln!("jeroboam: container {}: {}; retrying", inline(&own["name"]), inline(&own["problem"]["cause"]));
+                note!("jeroboam: container {}: {}; retrying", inline(&own["name"]), inline(&own["problem"]["cause"]));
                 return None::<Infallible>;
             }
         }
@@ -199,7 +199,7 @@ fn list(client: &Client, cluster: Option<&str>, width: &Width) -> Result<(), Err
 
 fn print_problem(container: &Value) {
     if !container["problem"].is_null() {
-        eprintln!("jeroboam: container {}: {}", inline(&container["name"]), inline(&container["problem"]["cause"]));
+        note!("jeroboam: container {}: {}", inline(&container["name"]), inline(&container["problem"]["cause"]));
     }
 }
 

@@ -40,7 +40,7 @@ impl Run {
             return report(client, &container, "started").map(|()| 0);
         }
         let status = client.api.block_on(attend(client, &uuid));
-        let status = status.inspect_err(|_| eprintln!("jeroboam: warning: container {uuid} is kept, and may still be running"))?;
+        let status = status.inspect_err(|_| note!("jeroboam: warning: container {uuid} is kept, and may still be running"))?;
         if self.rm {
             delete(client, &uuid)?;
         }
@@ -80,7 +80,7 @@ fn clean_up(failure: &Error, remove: impl FnOnce() -> Result<(), Error>) {
     if let Error::Refused(_) = failure
         && let Err(error) = remove()
     {
-        eprintln!("jeroboam: warning: the failed container may be left: {error}");
+        note!("jeroboam: warning: the failed container may be left: {error}");
     }
 }
 

@@ -10,7 +10,7 @@ use super::{CONTAINERS, Target, report, settings::Settings};
 use crate::{
     Error,
     api::Request,
-    commands::{Client, change::DEFAULT_TIMEOUT, fields, progress::Progress, render::inline},
+    commands::{Client, change::DEFAULT_TIMEOUT, fields, progress::Progress, render::inline, serving},
 };
 
 #[derive(Debug, Args)]
@@ -92,6 +92,7 @@ impl Update {
             keep_omitted(value, &container[field]);
             patch.push(replacement(field, value));
         }
+        serving::require_health_command(&given["health_check"])?;
         patch.extend(self.remove.iter().map(|field| json!({"op": "remove", "path": format!("/{field}")})));
         if patch.is_empty() && !self.force {
             return Err(Error::Usage("name a setting to change, such as --image, or give --force".to_owned()));

@@ -14,6 +14,9 @@ use crate::docker::{
     replicas::{self, Replica},
 };
 
+/// Parts of the messages for a `user` that the image cannot provide. Docker sends them with the status 500.
+const UNKNOWN_USER: [&str; 3] = ["unable to find user", "unable to find group", "uids and gids must be in range"];
+
 /// A requested state change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
@@ -81,6 +84,7 @@ pub(super) async fn apply_to(client: &Client, before: Replica, change: Change) -
         {
             Error::State(message)
         }
+        CallError::Response(_, message) if UNKNOWN_USER.iter().any(|part| message.contains(part)) => Error::Refused(message),
         failure => failure.into(),
     })
 }

@@ -133,8 +133,11 @@ async fn create_replica(
             pulled = true;
         }
         volumes::check_owner(client, mark, desired).await?;
+        // The image may have been pulled only now.
+        let mut body = body.clone();
+        volumes::add_declared(client, (mark, desired.id, index), None, &mut body).await?;
         model::fault_point!("docker::container::before");
-        let created = docker.create_container(Some(options.clone()), body.clone()).await;
+        let created = docker.create_container(Some(options.clone()), body).await;
         model::fault_point!("docker::container::made", Err(Error::Timeout("the answer was lost".to_owned())));
         match created.map_err(CallError::from) {
             Ok(_) => {}

@@ -44,9 +44,14 @@ pub async fn pull(docker: &bollard::Docker, image: &str, login: Option<&Registry
 }
 
 pub(crate) async fn exists(docker: &bollard::Docker, image: &str) -> Result<bool, Error> {
+    Ok(volume_paths(docker, image).await?.is_some())
+}
+
+/// Returns the paths of an image's `VOLUME`s, or `None` if the engine lacks the image.
+pub(super) async fn volume_paths(docker: &bollard::Docker, image: &str) -> Result<Option<Vec<String>>, Error> {
     match docker.inspect_image(image, None::<InspectImageOptions>).await.map_err(CallError::from) {
-        Ok(_) => Ok(true),
-        Err(CallError::Response(404, _)) => Ok(false),
+        Ok(reported) => Ok(Some(reported.config.and_then(|config| config.volumes).unwrap_or_default())),
+        Err(CallError::Response(404, _)) => Ok(None),
         Err(failure) => Err(failure.into()),
     }
 }

@@ -20,6 +20,11 @@ pub fn own_volume(id: ContainerId, index: usize) -> String {
     format!("jeroboam-{id}-{index}")
 }
 
+/// Returns the name of the volume that a replica has at a path which only its image declares.
+pub(crate) fn image_volume(id: ContainerId, replica: u32, path: &str) -> String {
+    format!("jeroboam-{id}-{replica}-{:.12}", model::ledger::digest(path))
+}
+
 /// Returns the name of a named volume, which a cluster's containers share.
 pub(crate) fn shared_volume(id: ClusterId, name: &str) -> String {
     format!("jeroboam-{id}-{name}")

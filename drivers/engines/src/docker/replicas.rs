@@ -101,11 +101,11 @@ fn serving(reported: &ContainerInspectResponse, host: &str, now: Option<Timestam
         Some(HealthStatusEnum::UNHEALTHY) => Some(ContainerHealth::Unhealthy),
         Some(HealthStatusEnum::NONE | HealthStatusEnum::EMPTY) | None => None,
     };
+    if is_looping(reported.restart_count.unwrap_or(0), state.started_at.as_deref(), now) {
+        return Serving::default();
+    }
     let ports = reported.network_settings.as_ref().and_then(|settings| settings.ports.as_ref());
     let endpoints = ports.map(|ports| endpoints(ports, host)).unwrap_or_default();
-    if is_looping(reported.restart_count.unwrap_or(0), state.started_at.as_deref(), now) {
-        return Serving { endpoints, ..Serving::default() };
-    }
     Serving { running: 1, health: health.map(i32::from), endpoints }
 }
 

@@ -116,8 +116,8 @@ async fn stage(
 ) -> Result<(), Error> {
     volumes::check_owner(client, mark, desired).await?;
     let mut body = spec::body(mark, desired, index, network)?;
-    // The volumes that an image declares, as those of databases do, would otherwise be removed with the predecessor.
-    body.host_config.get_or_insert_default().volumes_from = predecessor.map(|replica| vec![replica.observed.external_id.clone()]);
+    let predecessor = predecessor.map(|replica| replica.observed.external_id.as_str());
+    volumes::add_declared(client, (mark, desired.id, index), predecessor, &mut body).await?;
     let options = CreateContainerOptionsBuilder::new().name(&(name::replica(desired.id, index) + name::STAGED)).build();
     match client.docker()?.create_container(Some(options), body).await.map_err(CallError::from) {
         Ok(_) => Ok(()),

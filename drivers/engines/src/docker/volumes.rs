@@ -7,10 +7,14 @@
 //! The template may select a volume driver. A Cinder volume is attached to the node beforehand and mounted as a local disk; any other
 //! driver is a Docker plugin that creates and attaches its own storage.
 
-use std::{collections::HashMap, time::Duration};
+use std::{
+    collections::HashMap,
+    path::{Component, Path, PathBuf},
+    time::Duration,
+};
 
 use bollard::{
-    models::{Mount, MountType, MountVolumeOptions, MountVolumeOptionsDriverConfig as DriverConfig, Volume},
+    models::{ContainerCreateBody, Mount, MountType, MountVolumeOptions, MountVolumeOptionsDriverConfig as DriverConfig, Volume},
     query_parameters::{ListVolumesOptionsBuilder, RemoveVolumeOptions},
 };
 use drivers_core::{DesiredContainer, Error, Mark, TaggedResource, mark};
@@ -21,7 +25,7 @@ use model::{
 
 use crate::docker::{
     client::{CallError, Client},
-    name,
+    images, name,
 };
 
 /// Backoff while a volume is still in use.
@@ -47,13 +51,9 @@ fn driver_config(volume: &container::Volume) -> Option<DriverConfig> {
 /// Returns a container's mounts, with the labels for volumes that Docker creates for them.
 pub(crate) fn mounts(mark: &Mark, desired: &DesiredContainer) -> Vec<Mount> {
     let mount = |(index, volume): (usize, &container::Volume)| {
-        let mut labels: HashMap<String, String> = mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
         let source = match &volume.name {
             Some(name) => name::shared_volume(mark.cluster, name),
-            None => {
-                labels.insert(mark::CONTAINER.to_owned(), desired.id.to_string());
-                name::own_volume(desired.id, index)
-            }
+            None => name::own_volume(desired.id, index),
         };
         Mount {
             typ: Some(MountType::VOLUME),
@@ -61,7 +61,7 @@ pub(crate) fn mounts(mark: &Mark, desired: &DesiredContainer) -> Vec<Mount> {
             target: Some(volume.mount_path.clone()),
             read_only: Some(volume.read_only),
             volume_options: Some(MountVolumeOptions {
-                labels: Some(labels),
+                labels: Some(labels(mark, volume.name.is_none().then_some(desired.id))),
                 driver_config: driver_config(volume),
                 ..MountVolumeOptions::default()
             }),
@@ -69,6 +69,50 @@ pub(crate) fn mounts(mark: &Mark, desired: &DesiredContainer) -> Vec<Mount> {
         }
     };
     desired.spec.volumes.iter().enumerate().map(mount).collect()
+}
+
+/// Gives a name to each volume that only the image declares. Docker's own would be lost to a replica that returns after its removal.
+///
+/// The volumes of a `predecessor` are taken over instead, because those of earlier releases have no name.
+pub(super) async fn add_declared(
+    client: &Client,
+    (mark, id, index): (&Mark, ContainerId, u32),
+    predecessor: Option<&str>,
+    body: &mut ContainerCreateBody,
+) -> Result<(), Error> {
+    let (docker, host) = (client.docker()?, body.host_config.get_or_insert_default());
+    host.volumes_from = predecessor.map(|predecessor| vec![predecessor.to_owned()]);
+    let paths = images::volume_paths(&docker, body.image.as_deref().unwrap_or_default()).await?.unwrap_or_default();
+    let mounts = host.mounts.get_or_insert_default();
+    let mut taken = Vec::from_iter(mounts.iter().filter_map(|mount| mount.target.clone()));
+    if let Some(predecessor) = predecessor.filter(|_| !paths.is_empty()) {
+        let reported = docker.inspect_container(predecessor, None).await.map_err(CallError::from)?;
+        taken.extend(reported.mounts.into_iter().flatten().filter_map(|mount| mount.destination));
+    }
+    // Docker refuses the other forms in a mount, and keeps handling them itself.
+    for path in paths.iter().map(Path::new).filter(|path| path.is_absolute() && path.components().all(|part| part != Component::ParentDir))
+    {
+        let target = PathBuf::from_iter(path.components()).display().to_string();
+        if taken.iter().all(|other| Path::new(other) != path) {
+            let options = MountVolumeOptions { labels: Some(labels(mark, Some(id))), ..MountVolumeOptions::default() };
+            let source = Some(name::image_volume(id, index, &target));
+            mounts.push(Mount {
+                typ: Some(MountType::VOLUME),
+                source,
+                target: Some(target.clone()),
+                volume_options: Some(options),
+                ..Mount::default()
+            });
+            taken.push(target);
+        }
+    }
+    Ok(())
+}
+
+/// A volume with a container's label is removed with that container.
+fn labels(mark: &Mark, container: Option<ContainerId>) -> HashMap<String, String> {
+    let own = container.map(|id| (mark::CONTAINER, id.to_string()));
+    mark.labels().into_iter().chain(own).map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
 /// Fails if one of the container's volumes exists without the cluster's label, so that we never write to a foreign volume.

@@ -62,6 +62,24 @@ fn a_job_finds_its_server_and_returns_its_exit_status() {
     });
 }
 
+#[test]
+fn a_job_is_removed_after_an_unknown_user_or_with_closed_outputs() {
+    with_cluster(|tenant| {
+        for (user, cause) in [("nosuch", "unable to find user"), ("0:nosuch", "unable to find group")] {
+            let (status, _, errors) = tenant.piped(&format!("container run --cluster web --user {user} {BUSYBOX} true"), Vec::new());
+            assert!(status == Some(1) && errors.contains(cause) && errors.contains("400"), "{errors}");
+        }
+        tenant.fails(&format!("container run --cluster web --health-retries 2 {BUSYBOX} true"), 2, "--health-cmd");
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        // The warning of a repeated variable comes before the creation.
+        let mut job = tenant.command(&format!("container run --cluster web --rm --env-file f {BUSYBOX} sh -c 'echo a; exit 3'"));
+        fs::write(tenant.directory.path().join("f"), "A=1\nA=2\n").unwrap();
+        assert_eq!(job.current_dir(tenant.directory.path()).stderr(writer).stdout(Stdio::null()).status().unwrap().code(), Some(3));
+        assert_eq!(tenant.json("container ps"), serde_json::json!([]));
+    });
+}
+
 /// The behaviour that a single engine and a swarm share.
 fn check_problems(tenant: &Tenant) {
     let run = "container run --cluster web --name";

@@ -116,6 +116,38 @@ fn an_update_keeps_all_volumes_and_a_refused_one_stops_nothing() {
     });
 }
 
+#[test]
+fn a_removed_replica_returns_with_the_volume_that_its_image_declares() {
+    with_cluster(|tenant| {
+        let image = Image::with("VOLUME /declared/");
+        tenant.text(&format!("container run --cluster web --name db --replicas 2 {SERVICE} {} {SERVER}", image.0));
+        let in_replica = |replica: u8, script: &str| tenant.text(&format!("container exec --replica {replica} db sh -c '{script}'"));
+        [1, 2].into_iter().for_each(|replica| drop(in_replica(replica, &format!("echo {replica} >/declared/own"))));
+        tenant.text("container update db --health-retries 9");
+        let shown = tenant.json("container show db");
+        assert!(shown["health_check"]["retries"] == 9 && shown["health_check"]["command"].is_string(), "{shown}");
+        let replicas = inspect(&shown);
+        replicas.iter().for_each(|replica| drop(docker(&["rm", "-fv", replica["Id"].as_str().unwrap()])));
+        tenant.text("container start db");
+        assert_eq!([1, 2].map(|replica| in_replica(replica, "cat /declared/own")), ["1\n", "2\n"]);
+        tenant.text("container delete db");
+        assert!(!docker(&["volume", "ls", "-q"]).contains(shown["uuid"].as_str().unwrap()));
+    });
+}
+
+#[test]
+fn a_failed_update_is_recorded_with_the_replicas_as_they_are() {
+    with_cluster(|tenant| {
+        tenant.text(&format!("container run --cluster web --name c --replicas 2 -p 19640:80 {SERVICE} {BUSYBOX} {SERVER}"));
+        tenant.until("c", |shown| shown["health"] == "healthy");
+        tenant.fails("container update c -p 19650:80 --entrypoint false", 1, "has failed");
+        // Even if the engine is too slow for a fresh look.
+        let shown = tenant.json("container show c");
+        let addresses = addresses(&shown);
+        assert!(shown["running_replicas"] == 1 && addresses.len() == 1 && answers(&addresses[0]), "{shown}");
+    });
+}
+
 /// `JEROBOAM_TEST_ROUNDS` draws further orders.
 #[test]
 fn after_any_sequence_of_commands_the_engine_runs_the_container_as_shown() {
