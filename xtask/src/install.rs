@@ -107,6 +107,11 @@ pub(crate) fn unpack(root: &str, release: &str, arguments: &[&str]) -> Result<()
 
 /// Fills a directory, unless it was filled completely from the same `recipe`. Returns the directory.
 pub(crate) fn once(directory: &str, recipe: &str, fill: impl FnOnce() -> Result<()>) -> Result<String> {
+    // A second task would delete the directory that the first is filling.
+    let lock = format!("{directory}.lock");
+    files::write(&lock, "")?;
+    let lock = std::fs::File::open(lock)?;
+    lock.lock()?;
     let marker = format!("{directory}/complete");
     // An empty marker dates from before recipes were recorded; such directories have their version in their name.
     if !files::read(&marker).is_ok_and(|recorded| recorded.is_empty() || recorded.trim() == recipe.trim()) {

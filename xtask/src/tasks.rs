@@ -153,7 +153,7 @@ const TASKS: &[Task] = &[
         needs: &[], run: openstack },
     Task { usage: "clients install [NAME…] | env", duration: "", summary: "the published clients of jepsen/clients",
         needs: &[], run: clients },
-    Task { usage: "machines up | in COMMAND… | members [BINARY] | down | …", duration: "", summary: "the test cloud; see docs/internals/testing.md",
+    Task { usage: "machines up | in COMMAND… | members [BINARY] | magnum | down | …", duration: "", summary: "the test cloud; see docs/internals/testing.md",
         needs: &[], run: machines::task },
 ];
 

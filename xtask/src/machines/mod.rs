@@ -2,11 +2,13 @@
 //!
 //! Process IDs are valid only inside its namespaces, so tasks that start or stop a process run themselves again there.
 
+mod cluster_api;
 pub(crate) mod disk_image;
 pub(crate) mod images;
 mod ironic;
 pub(crate) mod kind_image;
 mod libvirt;
+mod magnum;
 pub(crate) mod namespace;
 mod options;
 mod ovn;
@@ -70,12 +72,15 @@ fn variables() -> Variables {
         // `openstack coe cluster config` fails without it, as in a container.
         ("SHELL", "/bin/bash".to_owned()),
     ];
-    [own.to_vec(), options::variables(), ovn::variables(), members::kit_variables()].concat()
+    [own.to_vec(), options::variables(), ovn::variables(), cluster_api::variables(), members::kit_variables()].concat()
 }
 
 fn profile() -> Profile {
-    let mut profile =
-        Profile { templates: vec!["test-cloud"], processes: [PROCESSES, ovn::PROCESSES].concat(), variables: ovn::variables() };
+    let mut profile = Profile {
+        templates: vec!["test-cloud"],
+        processes: [PROCESSES, ovn::PROCESSES, magnum::PROCESSES].concat(),
+        variables: [ovn::variables(), magnum::variables()].concat(),
+    };
     let mut python_path = vec![checkout("scripts/machines"), ovn::programs::python_packages()];
     if options::ZONES.is_on() {
         profile.templates.push("test-cloud-zones");
@@ -127,7 +132,10 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
         ["exec", server, words @ ..] if !words.is_empty() => {
             namespace::enter(cmd!("runc --root {run}/runc exec --env HOME=/root {server} {words...}"), &caller)?.exec()
         }
-        ["start" | "lose" | "restart" | "members" | "remove-servers", ..] if !namespace::is_inside() => {
+        ["start" | "lose" | "restart" | "members" | "magnum" | "remove-servers", ..] if !namespace::is_inside() => {
+            if arguments == ["magnum"] {
+                cluster_api::install().and_then(|()| magnum::install())?;
+            }
             if arguments == ["start"] && !namespace::exists() {
                 down()?;
                 files::create_directories(&run, &["volumes", "servers", "files"])?;
@@ -149,6 +157,7 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
             }
             cloud().up(SERVICES).map(|cleanup| cleanup.cancel())
         }
+        ["magnum"] => cluster_api::start().and_then(|()| magnum::start(&cloud())),
         ["members"] => start_members(None),
         ["members", binary] => start_members(Some(&files::argument(binary))),
         _ => Err(Usage.into()),

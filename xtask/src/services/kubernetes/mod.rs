@@ -46,6 +46,11 @@ impl Kubernetes {
         Ok(Self { version: version.to_owned(), programs: format!("{home}/programs{bin}"), run: format!("{home}/run"), port, hollow })
     }
 
+    /// Only for [`Self::start_control_plane`], with the programs of this directory.
+    pub(crate) fn without_nodes(version: &str, programs: String, run: String, port: u16) -> Self {
+        Self { version: version.to_owned(), programs, run, port, hollow: 0 }
+    }
+
     fn is_built(&self) -> bool {
         self.version == BUILT
     }
@@ -85,12 +90,8 @@ impl Kubernetes {
             self.down()?;
             let this = self.clone();
             cleanup = Cleanup::new(move || this.down());
-            files::create_directories(&self.run, &["tmp", "kubelet", "plugins"])?;
-            pki::create(&format!("{}/pki", self.run), self.port, self.hollow)?;
-            self.start_store()?;
         }
-        self.start_part("api")?;
-        self.start_controllers()?;
+        self.start_control_plane()?;
         (1..=self.hollow).try_for_each(|number| self.start_part(&format!("node-{number}")))?;
         for number in 1..=self.hollow {
             self.daemon(&format!("node-{number}")).wait(120, || self.is_ready(&format!("127.0.1.{number}")))?;
@@ -99,6 +100,17 @@ impl Kubernetes {
             self.add_real_node()?;
         }
         Ok(cleanup)
+    }
+
+    /// Starts the parts that do not run.
+    pub(crate) fn start_control_plane(&self) -> Result<()> {
+        if !self.daemon("store").runs() {
+            files::create_directories(&self.run, &["tmp", "kubelet", "plugins"])?;
+            pki::create(&format!("{}/pki", self.run), self.port, self.hollow)?;
+            self.start_store()?;
+        }
+        self.start_part("api")?;
+        self.start_controllers()
     }
 
     fn start(&self, name: &str, command: Command) -> Result<Daemon> {

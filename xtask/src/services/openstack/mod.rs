@@ -48,6 +48,15 @@ pub(crate) fn install() -> Result<String> {
     install::python(VENV, PACKAGES)
 }
 
+/// Adds Magnum to the virtual environment, which it returns.
+pub(crate) fn install_magnum() -> Result<String> {
+    let venv = install()?;
+    if !files::exists(&format!("{venv}/bin/magnum-db-manage")) {
+        cmd!("{venv}/bin/pip install -q --disable-pip-version-check magnum==23.0.0").quietly()?;
+    }
+    Ok(venv)
+}
+
 impl OpenStack {
     /// The one on loopback.
     pub(crate) fn shared() -> Result<Self> {
@@ -242,9 +251,7 @@ impl OpenStack {
     }
 
     fn prepare_magnum(&self, with_templates: bool) -> Result<()> {
-        if !files::exists(&format!("{}/bin/magnum-db-manage", cache(VENV))) {
-            self.command("${bin}/pip install -q --disable-pip-version-check magnum==23.0.0")?.quietly()?;
-        }
+        install_magnum()?;
         self.create_database("magnum")?;
         self.command("${bin}/magnum-db-manage --config-file ${etc}/magnum/magnum.conf upgrade")?.quietly()?;
         let fill = self.command("${bin}/python ${helpers}/magnum_templates.py --config-file ${etc}/magnum/magnum.conf")?;
