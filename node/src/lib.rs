@@ -6,7 +6,7 @@
 //! * `serve` is the REST listener, with `tls`, `connections`, `source_limit`, `client`, `framing` and `linger`.
 //! * [`certificates`], `encryption` and `barbican` load certificates and master keys; `reload` polls them for changes.
 //! * `membership` restarts, creates or joins the Raft group; `discovery` does so from DNS names, without tokens.
-//! * `import` migrates from Magnum.
+//! * `import` migrates from Magnum, and `adopt` inspects its running clusters.
 //! * `autoscaler` serves the cluster autoscalers of the driver `openstack`.
 //! * `backup` writes backups, on request and on a schedule.
 //! * `doctor` runs preflight checks. `diagnostics` writes reports and reloads the configuration, on the signals of `signals`.
@@ -17,6 +17,7 @@
 //! * Every failure ends the process with a one-line message and an exit status ([`Error`]).
 #![deny(clippy::print_stderr, reason = "it panics if the reader has gone; use `jeroboam_client::note!`")]
 
+mod adopt;
 mod alarms;
 mod audit;
 mod autoscaler;

@@ -17,19 +17,26 @@ const MAX_EXCERPT: usize = 100;
 /// Checks all addresses of a `source`, such as a stack. `api_cidr` is the members' network; if it is a loopback range, the whole cloud is a test setup on this
 /// host, and its addresses are allowed.
 pub fn check(source: &str, provisioned: &Provisioned, api_cidr: &str) -> Result<(), Error> {
-    let loopback = api_cidr.split('/').next().and_then(|first| first.parse::<IpAddr>().ok()).is_some_and(|first| first.is_loopback());
-    let allowed = |ip: IpAddr| AddressPolicy::default().allows(ip) || (loopback && ip.is_loopback());
-    if let Some(address) = &provisioned.api_address
-        && !socket(address).is_some_and(|socket| socket.port() != 0 && allowed(socket.ip()))
-    {
-        return Err(invalid(source, "api_address", address, "tcp://, http:// or https:// with an IP address and a port"));
-    }
+    provisioned.api_address.iter().try_for_each(|address| check_api(source, address, api_cidr))?;
     // A server that has no port yet has an empty address.
     let mut nodes = provisioned.master_addresses.iter().chain(&provisioned.node_addresses).filter(|address| !address.is_empty());
-    match nodes.find(|address| !address.parse().is_ok_and(allowed)) {
+    match nodes.find(|address| !address.parse().is_ok_and(|ip| is_allowed(ip, api_cidr))) {
         Some(address) => Err(invalid(source, "node address", address, "an IP address")),
         None => Ok(()),
     }
+}
+
+/// Checks the URL of a cluster's API alone.
+pub fn check_api(source: &str, address: &str, api_cidr: &str) -> Result<(), Error> {
+    if socket(address).is_some_and(|socket| socket.port() != 0 && is_allowed(socket.ip(), api_cidr)) {
+        return Ok(());
+    }
+    Err(invalid(source, "api_address", address, "tcp://, http:// or https:// with an IP address and a port"))
+}
+
+fn is_allowed(ip: IpAddr, api_cidr: &str) -> bool {
+    let loopback = api_cidr.split('/').next().and_then(|first| first.parse::<IpAddr>().ok()).is_some_and(|first| first.is_loopback());
+    AddressPolicy::default().allows(ip) || (loopback && ip.is_loopback())
 }
 
 fn socket(address: &str) -> Option<SocketAddr> {

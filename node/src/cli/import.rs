@@ -8,8 +8,8 @@ use std::{
 };
 
 use clap::{ArgGroup, Args, Subcommand};
-use jeroboam_client::{environment, output::Output};
-use openstack_client::{Limits, Profile};
+use jeroboam_client::{login, output::Output};
+use openstack_client::{Limits, Profile, Session};
 
 use super::Common;
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The exit status if some objects were refused or differ.
-const INCOMPLETE: u8 = 6;
+pub(super) const INCOMPLETE: u8 = 6;
 
 /// The timeout of one request. Magnum takes many seconds for a page of clusters.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -90,24 +90,42 @@ impl Objects {
         if drivers.len() < self.map_driver.len() {
             return Err(usage("--map-driver names a driver twice").into());
         }
-        let invalid = |error: openstack_client::Error| usage(&error.to_string());
-        let profile = Profile::find(common.os_cloud.as_deref(), &environment().collect()).map_err(invalid)?;
-        let profile = profile.ok_or_else(|| usage("the import needs an administrator's credentials; use --os-cloud or an openrc file"))?;
-        let service = |name, url: &Option<String>| {
-            let session = profile
-                .service_session(Limits { whole: TIMEOUT, ..Limits::default() }, &jeroboam_client::api::OPTION_TYPES)
-                .map_err(invalid)?;
-            Ok::<_, Error>(Service::new(name, if url.is_some() { session.with_endpoint(url.as_deref()) } else { session }))
-        };
-        let (magnum, jeroboam) = (service("Magnum", &self.from)?, service("Jeroboam", &self.to)?);
+        let administrator = Administrator::find(common, "the import")?;
+        let (magnum, jeroboam) =
+            (administrator.service("Magnum", self.from.as_deref())?, administrator.service("Jeroboam", self.to.as_deref())?);
         let import = objects::Import { magnum, jeroboam, dry_run: self.dry_run, skip_lookups: self.skip_lookups, drivers };
-        let report = jeroboam_client::api::cloud_runtime(&profile)?.block_on(import.run())?;
+        let report = administrator.runtime()?.block_on(import.run())?;
         output.print(&report, &report.text())?;
         match &report.error {
             Some(error) => Err(Error::Unreachable(format!("the import stopped early, and can be repeated: {error}"))),
             None if report.is_complete() => Ok(0),
             None => Ok(INCOMPLETE),
         }
+    }
+}
+
+/// The cloud login of a command that reads Magnum.
+pub(super) struct Administrator(Profile);
+
+impl Administrator {
+    /// `action` names the command in errors.
+    pub(super) fn find(common: &Common, action: &str) -> Result<Self, Error> {
+        let missing = || config::Error(format!("{action} needs an administrator's credentials; use --os-cloud or an openrc file"));
+        Ok(Self(login::profile(common.os_cloud.as_deref(), &login::variables(common))?.ok_or_else(missing)?))
+    }
+
+    pub(super) fn session(&self, types: &[&str]) -> Result<Session, config::Error> {
+        self.0.service_session(Limits { whole: TIMEOUT, ..Limits::default() }, types).map_err(|error| config::Error(error.to_string()))
+    }
+
+    /// Without a `url`, the service is that of the catalog.
+    pub(super) fn service(&self, name: &'static str, url: Option<&str>) -> Result<Service, config::Error> {
+        let session = self.session(&jeroboam_client::api::OPTION_TYPES)?;
+        Ok(Service::new(name, if url.is_some() { session.with_endpoint(url) } else { session }))
+    }
+
+    pub(super) fn runtime(&self) -> Result<tokio::runtime::Runtime, Error> {
+        Ok(jeroboam_client::api::cloud_runtime(&self.0)?)
     }
 }
 
@@ -128,7 +146,7 @@ impl Conf {
 }
 
 /// Creates a file with mode 0600, completely or not at all. An existing file is an error.
-fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
+pub(super) fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
     let path = std::path::absolute(path)?;
     let directory = path.parent().unwrap_or(&path);
     let mut file = tempfile::NamedTempFile::new_in(directory)?;
@@ -138,7 +156,7 @@ fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
     std::fs::File::open(directory)?.sync_all()
 }
 
-fn parse_url(text: &str) -> Result<String, &'static str> {
+pub(super) fn parse_url(text: &str) -> Result<String, &'static str> {
     let uri = text.parse::<http::Uri>().ok().filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.query().is_none());
     uri.map(|_| text.to_owned()).ok_or("must be a URL such as https://controller:9511/v1")
 }

@@ -7,6 +7,7 @@
 //!
 //! Every command takes `--json`. A failure prints one line, `jeroboam: …`, on standard error and sets the exit status ([`crate::Error::exit_code`]).
 
+mod adopt;
 mod backup;
 mod configuration;
 mod debug;
@@ -110,6 +111,8 @@ enum Command {
     Recover(recover::Recover),
     /// Import templates, quotas or the configuration from Magnum
     Import(Group<import::Import>),
+    /// Inspect Magnum's running clusters for an adoption
+    Adopt(Group<adopt::Adopt>),
     Credential(credential::Credential),
     /// Print a completion script for a shell
     Completion(completion::Completion),
@@ -131,6 +134,7 @@ impl Command {
             Self::Backup(backup) => backup.needs_running_member(),
             Self::Import(import) => import.command.needs_running_member(),
             Self::Status(_)
+            | Self::Adopt(_)
             | Self::Tenant(_)
             | Self::Credential(_)
             | Self::Debug(_)
@@ -195,6 +199,7 @@ fn run(cli: &Cli) -> Result<u8, Error> {
         Command::Snapshot(snapshot) => snapshot.run(common),
         Command::Credential(credential) => Ok(credential.run(common)?),
         Command::Import(Group { command, output }) => return command.run(common, *output),
+        Command::Adopt(Group { command, output }) => return command.run(common, *output),
         Command::Backup(backup) => backup.run(common),
         Command::Recover(recover) => recover.run(common),
         Command::Completion(completion) => Ok(completion.run::<Common>(Cli::command())?),

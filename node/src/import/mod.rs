@@ -9,6 +9,6 @@ pub(crate) mod report;
 pub(crate) mod service;
 
 /// Escapes control characters, so that a tenant's text cannot control the administrator's terminal.
-fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     text.chars().map(|char| if char.is_control() { char.escape_default().to_string() } else { char.to_string() }).collect()
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{
     report::{Cluster, Outcome, Quota, Report, Template},
-    service::{Object, Service, text},
+    service::{Object, STATUS, Service, text},
 };
 use crate::Error;
 
@@ -34,20 +34,11 @@ impl Import {
     }
 
     async fn check_services(&self) -> Result<(), String> {
-        const STATUS: &str = "/jeroboam/status";
         self.jeroboam.get(STATUS).await.map_err(|error| match error.status() {
             Some(404) => "the destination is not Jeroboam; give Jeroboam's URL with --to".to_owned(),
             _ => error.to_string(),
         })?;
-        // Only administrators may list the services. Anyone else would get a part of the templates without an error.
-        self.magnum.get("/mservices").await.map_err(|error| match error.status() {
-            Some(403) => format!("the import needs an administrator of Magnum: {error}"),
-            _ => error.to_string(),
-        })?;
-        match self.magnum.get(STATUS).await {
-            Ok(_) => Err("the source is Jeroboam, not Magnum; give Magnum's URL with --from".to_owned()),
-            Err(_) => Ok(()),
-        }
+        self.magnum.check_magnum("the import").await
     }
 
     async fn copy(&self, report: &mut Report) -> Result<(), openstack_client::Error> {

@@ -7,11 +7,14 @@ use openstack_client::{Error, Session, Target};
 use serde_json::{Map, Value};
 
 /// An object as the API shows it.
-pub(super) type Object = Map<String, Value>;
+pub(crate) type Object = Map<String, Value>;
 
 const VERSION: (HeaderName, HeaderValue) =
     (HeaderName::from_static("openstack-api-version"), HeaderValue::from_static("container-infra latest"));
 const DRY_RUN: (HeaderName, HeaderValue) = (HeaderName::from_static("jeroboam-dry-run"), HeaderValue::from_static("true"));
+
+/// A route that Magnum lacks.
+pub(super) const STATUS: &str = "/jeroboam/status";
 
 /// The waits before a request is repeated after a transient failure. Together they outlast a leader election.
 const RETRY_WAITS: [Duration; 3] = [Duration::from_millis(250), Duration::from_secs(1), Duration::from_secs(4)];
@@ -35,7 +38,20 @@ impl Service {
         Self { session, target: Target { name, ..jeroboam_client::api::MEMBERS } }
     }
 
-    pub(super) async fn get(&self, path: &str) -> Result<Object, Error> {
+    /// Checks that this is Magnum, and that the user is its administrator. `action` names the command in errors.
+    pub(crate) async fn check_magnum(&self, action: &str) -> Result<(), String> {
+        // Only administrators may list the services. Anyone else would get a part of the objects without an error.
+        self.get("/mservices").await.map_err(|error| match error.status() {
+            Some(403) => format!("{action} needs an administrator of Magnum: {error}"),
+            _ => error.to_string(),
+        })?;
+        match self.get(STATUS).await {
+            Ok(_) => Err("the source is Jeroboam, not Magnum; give Magnum's URL with --from".to_owned()),
+            Err(_) => Ok(()),
+        }
+    }
+
+    pub(crate) async fn get(&self, path: &str) -> Result<Object, Error> {
         self.send(Method::GET, path, None, &[VERSION]).await
     }
 
@@ -48,7 +64,7 @@ impl Service {
     /// Returns the rows under `key` from all pages, oldest first. `path` ends in `?` or `&`, and `marker` names the field that pages.
     ///
     /// The `next` link only signals that more rows follow. Magnum drops `all_tenants` from it, and behind a proxy its host may be wrong.
-    pub(super) async fn list(&self, path: &str, key: &str, marker: &str) -> Result<Vec<Object>, Error> {
+    pub(crate) async fn list(&self, path: &str, key: &str, marker: &str) -> Result<Vec<Object>, Error> {
         let mut rows: Vec<Object> = Vec::new();
         let mut after = String::new();
         while rows.len() <= ROWS_MAX {
@@ -93,7 +109,7 @@ impl Service {
 }
 
 /// Returns a string or number field as text; empty if it is missing or null.
-pub(super) fn text(object: &Object, field: &str) -> String {
+pub(crate) fn text(object: &Object, field: &str) -> String {
     match object.get(field) {
         Some(Value::String(text)) => text.clone(),
         Some(Value::Number(number)) => number.to_string(),

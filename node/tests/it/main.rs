@@ -16,6 +16,7 @@ use nix::sys::{
     signal::Signal,
 };
 
+mod adopt;
 mod autoscaler;
 mod backup;
 mod barbican;

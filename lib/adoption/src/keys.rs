@@ -1,0 +1,22 @@
+//! Checks the keys that new nodes and old kubeconfigs depend on.
+
+use crate::{Code, Evidence, KEYS, Report};
+
+const DAY_S: i64 = 86_400;
+const WARNING_DAYS: i64 = 90;
+
+pub(crate) fn check(evidence: &Evidence, report: &mut Report) {
+    for suffix in KEYS {
+        let secret = format!("the Secret {}-{suffix}", evidence.backend_name().unwrap_or_default());
+        match evidence.keys.get(suffix) {
+            None => report.refuse(Code::Keys, format!("{secret} does not exist")),
+            Some(Err(reason)) => report.refuse(Code::Keys, format!("{secret} cannot be used: {reason}")),
+            Some(Ok(Some(until_s))) if *until_s <= evidence.now_s => report.refuse(Code::Keys, format!("the CA in {secret} has expired")),
+            Some(Ok(Some(until_s))) => {
+                let days = until_s.saturating_sub(evidence.now_s) / DAY_S;
+                report.notes.extend((days < WARNING_DAYS).then(|| format!("the CA in {secret} expires in {days} days")));
+            }
+            Some(Ok(None)) => {}
+        }
+    }
+}

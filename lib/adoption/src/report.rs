@@ -1,0 +1,135 @@
+//! The result of one cluster's inspection.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Driver, Evidence, json::text};
+
+/// The kind of an obstacle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Code {
+    /// A read has failed.
+    Unreadable,
+    /// The cluster's API does not respond.
+    Api,
+    /// No known driver has created the cluster.
+    Driver,
+    /// An operation is under way, or has failed.
+    Busy,
+    /// Magnum and Cluster API disagree.
+    Mismatch,
+    /// A Machine and its Node are not both ready.
+    Machine,
+    /// A cloud resource is missing or broken.
+    Resource,
+    /// The Kubernetes version is too old.
+    Version,
+    /// A CA or the key of the service accounts cannot be used.
+    Keys,
+    /// The cluster has a setting that we do not know or support.
+    Setting,
+    /// A controller could not be stopped.
+    Controller,
+}
+
+impl Code {
+    /// Advice for the operator.
+    pub fn remedy(self) -> &'static str {
+        match self {
+            Self::Unreadable => "check that service and your permissions, and inspect again",
+            Self::Api => "run the command on a member's host, and let that host reach the cluster's API",
+            Self::Driver => "check that --kubeconfig names this Magnum's management cluster",
+            Self::Busy => "let the operation finish, or repair it through Magnum",
+            Self::Mismatch => "undo the change that bypassed Magnum, or repeat it through Magnum",
+            Self::Machine => "let Cluster API repair the node, or remove it",
+            Self::Resource => "repair the resource, or let Cluster API replace it",
+            Self::Version => "upgrade the cluster through Magnum",
+            Self::Keys => "restore the Secret in the management cluster; an expired CA needs a new cluster",
+            Self::Setting => "remove the setting and let Cluster API replace the nodes, or leave the cluster with Magnum",
+            Self::Controller => "upgrade or remove that controller",
+        }
+    }
+}
+
+/// A reason why a cluster cannot be adopted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Obstacle {
+    /// Its kind.
+    pub code: Code,
+    /// Names the object.
+    pub reason: String,
+}
+
+/// The conclusion for one cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// It meets all conditions.
+    Adoptable,
+    /// A stable Heat cluster. Its nodes cannot be managed.
+    HoldOnly,
+    /// It has obstacles.
+    Refused,
+}
+
+/// A node group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Group {
+    /// Its name in Magnum.
+    pub name: String,
+    /// The number of its Machines.
+    pub size: usize,
+}
+
+/// The findings for one cluster.
+#[derive(Clone, Debug, Serialize)]
+pub struct Report {
+    /// Magnum's UUID.
+    pub uuid: String,
+    /// The name.
+    pub name: String,
+    /// The owner.
+    pub project_id: String,
+    /// The driver that has created it, if that is known.
+    pub driver: Option<Driver>,
+    /// The conclusion.
+    pub verdict: Verdict,
+    /// The masters' Kubernetes version.
+    pub version: Option<String>,
+    /// The node groups.
+    pub groups: Vec<Group>,
+    /// Ordered by their code.
+    pub obstacles: Vec<Obstacle>,
+    /// Facts that the operator should know, and that prevent nothing.
+    pub notes: Vec<String>,
+}
+
+impl Report {
+    pub(crate) fn new(evidence: &Evidence) -> Self {
+        let [uuid, name, project_id] =
+            ["/uuid", "/name", "/project_id"].map(|field| text(&evidence.cluster, field).unwrap_or_default().to_owned());
+        let version = text(evidence.only("KubeadmControlPlane"), "/spec/version").map(str::to_owned);
+        let (groups, obstacles, notes) = (Vec::new(), evidence.failures.clone(), Vec::new());
+        Self { uuid, name, project_id, driver: None, verdict: Verdict::Refused, version, groups, obstacles, notes }
+    }
+
+    pub(crate) fn refuse(&mut self, code: Code, reason: String) {
+        self.obstacles.push(Obstacle { code, reason });
+    }
+
+    pub(crate) fn require(&mut self, condition: bool, code: Code, reason: impl FnOnce() -> String) {
+        if !condition {
+            self.refuse(code, reason());
+        }
+    }
+
+    pub(crate) fn conclude(mut self) -> Self {
+        self.obstacles.sort_by_key(|obstacle| obstacle.code);
+        self.verdict = match self.driver.filter(|_| self.obstacles.is_empty()) {
+            None => Verdict::Refused,
+            Some(Driver::Heat) => Verdict::HoldOnly,
+            Some(_) => Verdict::Adoptable,
+        };
+        self
+    }
+}
