@@ -191,6 +191,7 @@ fn no_failed_read_leaves_a_cluster_adoptable() {
     site.state.lock().unwrap().denied = Some("/v1/clusters".to_owned());
     let uuid = site.state.lock().unwrap().recorded["cluster"]["uuid"].as_str().unwrap().to_owned();
     assert_eq!(site.report(&format!("--kubeconfig kubeconfig {uuid}")).0, Some(0));
+    site.state.lock().unwrap().denied = None;
     site.cluster.listener.set_open(false);
     let (status, report) = site.report("--kubeconfig kubeconfig");
     assert_eq!((status, &report["obstacles"][0]["code"]), (Some(6), &json!("api")), "{report:#}");
