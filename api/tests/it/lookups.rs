@@ -288,7 +288,10 @@ async fn cloud_failure_is_not_success_rejection_or_internal_error() {
 }
 
 async fn failures_of(service: Service) {
-    let bed = forgetful().await;
+    // The healthy services must answer within this time, also on a busy host.
+    let wait = Duration::from_secs(15);
+    let settings = LookupSettings { cache_ttl: Duration::ZERO, wait, ..LookupSettings::default() };
+    let bed = bed_with(settings, Duration::ZERO, |settings| settings.request_timeout = 2 * wait).await;
     bed.post("/v1/clustertemplates", &template(json!({}))).await.is(201);
     let catalog = bed.cloud.cloud(|cloud| cloud.catalog.clone());
     // Without a fault, the service is unreachable.

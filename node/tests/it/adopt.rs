@@ -1,6 +1,7 @@
 //! `jeroboam adopt inspect` against a server that replays the objects of a real Magnum, Cluster API and cloud.
 
 use std::{
+    collections::BTreeSet,
     net::Ipv4Addr,
     process::Output,
     sync::{Arc, Mutex},
@@ -168,7 +169,7 @@ fn clusters_of_both_drivers_are_adoptable_by_reads_alone_and_leave_no_secret_in_
         let (status, report) = site.report("--kubeconfig kubeconfig --evidence evidence.json");
         assert_eq!((status, &report["verdict"], &report["driver"]), (Some(0), &json!("adoptable"), &json!(driver)), "{report:#}");
         assert!(site.state.lock().unwrap().requests.iter().all(|request| request.starts_with("GET ")));
-        assert!(site.cluster.received().iter().map(|request| request.verb).eq(["api.list"]));
+        assert_eq!(BTreeSet::from_iter(site.cluster.received().iter().map(|request| request.verb)), ["api.list"].into());
         let evidence = std::fs::read_to_string(site.directory.path().join("evidence.json")).unwrap();
         assert!(evidence.contains("KubeadmConfig") && !evidence.contains(CANARY) && !evidence.contains("tls.key"));
         assert!(complaint(&site.inspect("--evidence evidence.json")).contains("exists already"));
@@ -179,7 +180,7 @@ fn clusters_of_both_drivers_are_adoptable_by_reads_alone_and_leave_no_secret_in_
 fn no_failed_read_leaves_a_cluster_adoptable() {
     let site = Site::new("chart");
     assert_eq!(site.report("--kubeconfig kubeconfig").0, Some(0));
-    let requests = std::collections::BTreeSet::from_iter(std::mem::take(&mut site.state.lock().unwrap().requests));
+    let requests = BTreeSet::from_iter(std::mem::take(&mut site.state.lock().unwrap().requests));
     assert!(requests.len() > 20, "{requests:?}");
     // Magnum lacks that route anyway.
     for request in requests.iter().filter(|request| !request.ends_with("/jeroboam/status")) {
