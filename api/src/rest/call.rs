@@ -199,6 +199,11 @@ impl Call<'_> {
         self.params.get(position).map_or("", String::as_str)
     }
 
+    /// Returns the cluster to which the query restricts the request.
+    pub(crate) fn named_cluster(&self) -> Option<&str> {
+        self.query.get(super::route::CLUSTER_PARAMETER)
+    }
+
     /// Returns the route's path with this request's parameters filled in.
     pub(crate) fn address(&self) -> String {
         let mut params = self.params.iter();

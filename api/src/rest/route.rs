@@ -9,6 +9,9 @@ use super::{
 };
 use crate::error::Error;
 
+/// The query parameter that restricts a request about containers or workloads to one cluster.
+pub(super) const CLUSTER_PARAMETER: &str = "bay_ident";
+
 /// A request handler.
 pub(crate) type Handler = for<'a> fn(&'a Call<'a>) -> BoxFuture<'a, Result<UntypedReply, Error>>;
 

@@ -135,20 +135,15 @@ fn reply<const STATUS: u16>(call: &Call<'_>, container: &Container) -> Result<Re
     Ok(dry_run::mark(call, Reply::json(&ContainerResponse::new(container, &call.base))?.revision(container.revision)))
 }
 
-/// Returns the cluster to which a request restricts its containers.
-pub(super) fn named_cluster<'a>(call: &'a Call<'_>) -> Option<&'a str> {
-    call.query.get("bay_ident")
-}
-
 /// `GET /v1/containers`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<ContainerRow<'static>>>, Error> {
-    let (containers, pager) = operations::list(call, "container:get_all", named_cluster(call)).await?;
+    let (containers, pager) = operations::list(call, "container:get_all", call.named_cluster()).await?;
     pager.reply(call, &containers, |container| ContainerRow::new(container, &call.base)).await
 }
 
 /// `GET /v1/containers/detail`
 pub(crate) async fn detail(call: &Call<'_>) -> Result<Reply<Listing<ContainerResponse<'static>>>, Error> {
-    let (containers, pager) = operations::list(call, "container:detail", named_cluster(call)).await?;
+    let (containers, pager) = operations::list(call, "container:detail", call.named_cluster()).await?;
     pager.reply(call, &containers, |container| ContainerResponse::new(container, &call.base)).await
 }
 

@@ -107,7 +107,7 @@ async fn locate(call: &Call<'_>, containers: &mut [Container]) -> Result<(), Err
 /// Finds a container in the caller's project, and in the cluster that the request names, if any. Checks `rule` on it.
 pub(super) fn find(call: &Call<'_>, view: &(impl View + ?Sized), name: &str, rule: &str) -> Result<Container, Error> {
     let scope = call.own_scope();
-    let container: Container = match super::classic::named_cluster(call) {
+    let container: Container = match call.named_cluster() {
         None => require_one(query::find(view, ident(name), scope)?, NOUN, name)?,
         Some(cluster) => {
             let id = require_one(cluster::query::find(view, ident(cluster), scope)?, "cluster", cluster)?.id;

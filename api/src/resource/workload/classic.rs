@@ -230,23 +230,23 @@ fn reply<K: KindFields, const STATUS: u16>(
 /// Identifies the workload in a request. Depending on its age, a client omits the bay or sends it in the path or the query.
 fn reference<'c>(call: &'c Call<'_>) -> WorkloadRef<'c> {
     let second = Some(call.param(1)).filter(|bay| !bay.is_empty());
-    WorkloadRef { name: call.param(0), cluster: second.or_else(|| call.query.get("bay_ident")) }
+    WorkloadRef { name: call.param(0), cluster: second.or_else(|| call.named_cluster()) }
 }
 
 /// Returns the pod of a route whose second parameter is no bay.
 pub(crate) fn find_pod(call: &Call<'_>, view: &(impl model::View + ?Sized), rule: &str) -> Result<Workload, Error> {
-    operations::named(call, &PODS, &WorkloadRef { name: call.param(0), cluster: call.query.get("bay_ident") }, view, rule)
+    operations::named(call, &PODS, &WorkloadRef { name: call.param(0), cluster: call.named_cluster() }, view, rule)
 }
 
 /// `GET /v1/<collection>`
 pub(crate) async fn list<K: KindFields>(call: &Call<'_>) -> Result<Reply<Listing<WorkloadRow<'static, K>>>, Error> {
-    let (workloads, pager) = operations::list(call, K::COLLECTION, K::COLLECTION.rules.get_all, call.query.get("bay_ident")).await?;
+    let (workloads, pager) = operations::list(call, K::COLLECTION, K::COLLECTION.rules.get_all, call.named_cluster()).await?;
     pager.reply(call, &workloads, |workload| WorkloadRow::new(workload, &call.base)).await
 }
 
 /// `GET /v1/<collection>/detail`
 pub(crate) async fn detail<K: KindFields>(call: &Call<'_>) -> Result<Reply<Listing<WorkloadResponse<'static, K>>>, Error> {
-    let (workloads, pager) = operations::list(call, K::COLLECTION, K::COLLECTION.rules.detail, call.query.get("bay_ident")).await?;
+    let (workloads, pager) = operations::list(call, K::COLLECTION, K::COLLECTION.rules.detail, call.named_cluster()).await?;
     pager.reply(call, &workloads, |workload| WorkloadResponse::new(workload, &call.base)).await
 }
 
