@@ -6,6 +6,9 @@
 use std::path::Path;
 
 use compat::{Fixture, Interfaces, Kind};
+use futures::StreamExt as _;
+
+const GROUPS_AT_ONCE: usize = 5;
 
 fn fixtures() -> impl Iterator<Item = Fixture> {
     (model::version::FIRST..=model::VERSION).map(Fixture::new).chain(Fixture::releases())
@@ -38,7 +41,8 @@ async fn released_data_opens_and_the_api_keeps_its_routes_fields_and_metrics() {
         assert_unbroken(&fixture, &broken);
         (fixture, served)
     };
-    let all = futures::future::join_all(fixtures().map(check)).await;
+    // All groups at once would starve each other of processor time, until their leases expire and no operation advances.
+    let all: Vec<_> = futures::stream::iter(fixtures()).map(check).buffer_unordered(GROUPS_AT_ONCE).collect().await;
     // Some metrics and fields appear only at the newest cluster version.
     let (newest, served) = all.iter().find(|(fixture, _)| *fixture == Fixture::new(model::VERSION)).unwrap();
     let released = Interfaces::released().unwrap();
