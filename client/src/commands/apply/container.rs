@@ -27,6 +27,12 @@ use crate::{
 const CONTAINERS: &str = "containers";
 /// The time for which a new container without a health check must run, as in an update.
 const SETTLE: Duration = Duration::from_secs(5);
+/// The name of the container that tries an image. The next `--prune` deletes one that an interrupted run has left.
+const TRIAL: &str = "jeroboam-apply-trial";
+
+fn deletion(container: &Value) -> Result<Request, Error> {
+    Ok(Request::new(Method::DELETE, &[CONTAINERS, uuid(container)])?.waits_for_engine())
+}
 
 /// Returns whether two containers name the same host port or Cinder volume.
 fn competes(one: &Value, other: &Value) -> bool {
@@ -48,6 +54,11 @@ impl Pass<'_> {
         let unlisted = containers.iter().filter(|live| self.flags.prune && wanted.iter().all(|entry| live["name"] != entry.name()));
         // The others keep their data until their successors run.
         let (obstacles, others): (Vec<_>, Vec<_>) = unlisted.partition(|live| wanted.iter().any(|entry| competes(live, &entry.value)));
+        if !self.is_dry() {
+            for entry in wanted.iter().filter(|entry| obstacles.iter().any(|live| competes(live, &entry.value))) {
+                self.visit(format!("container {}/{}", parent.name(), entry.name()), entry, |pass| pass.try_image(entry, cluster))?;
+            }
+        }
         obstacles.into_iter().try_for_each(|live| self.delete_container(parent, live))?;
         for entry in &wanted {
             self.visit(format!("container {}/{}", parent.name(), entry.name()), entry, |pass| {
@@ -72,16 +83,29 @@ impl Pass<'_> {
         others.into_iter().try_for_each(|live| self.delete_container(parent, live))
     }
 
+    /// A successor cannot start while its port or volume is taken. An unstarted copy without either shows at least that its image exists.
+    fn try_image(&self, entry: &Entry, cluster: &Value) -> Result<(), Error> {
+        let fields = ["image", "registry", "command", "entrypoint"].into_iter().filter(|name| !entry.value[name].is_null());
+        let mut body: Value = fields.map(|name| (name, entry.value[name].clone())).collect();
+        if body["image"].is_null() {
+            return Ok(());
+        }
+        (body["name"], body["cluster_uuid"]) = (json!(TRIAL), cluster["uuid"].clone());
+        let created = await_creation(self.client, &Request::new(Method::POST, &[CONTAINERS])?.json(body).waits_for_engine());
+        for trial in project::containers(&self.client.api, cluster)?.iter().filter(|live| live["name"] == TRIAL) {
+            self.remove(trial)?;
+        }
+        created.map(drop)
+    }
+
     fn delete_container(&mut self, parent: &Entry, live: &Value) -> Result<(), Error> {
-        let request = Request::new(Method::DELETE, &[CONTAINERS, uuid(live)])?.waits_for_engine();
-        let delete = |pass: &mut Self| {
-            if pass.deletion(live) && !pass.defer(&request) {
-                pass.client.api.send(&request)?;
-                pass.await_container(live, Value::is_null)?;
-            }
-            Ok(())
-        };
+        let delete = |pass: &mut Self| if pass.deletion(live) && !pass.defer(&deletion(live)?) { pass.remove(live) } else { Ok(()) };
         self.visit(format!("container {}/{}", parent.name(), inline(&live["name"])), parent, delete).map(drop)
+    }
+
+    fn remove(&self, live: &Value) -> Result<(), Error> {
+        self.client.api.send_unless(&deletion(live)?, &[StatusCode::NOT_FOUND])?;
+        self.await_container(live, Value::is_null).map(drop)
     }
 
     /// Only the cluster's owner splits a command line, so no dry run finds this mistake.

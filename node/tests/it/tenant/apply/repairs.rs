@@ -46,6 +46,23 @@ fn the_next_run_repairs_a_failed_pull_a_failed_start_and_a_loss() {
 }
 
 #[test]
+fn a_wrong_image_does_not_cost_the_container_whose_port_it_needs() {
+    with_cluster(|tenant| {
+        let ports = format!("ports: [{{container_port: 80, host_port: {}}}], volumes:", crate::member::free_port());
+        let file = |name, image| file(name, image, SERVER).replace("volumes:", &ports);
+        let names = |tenant: &Tenant| {
+            Vec::from_iter(tenant.json("api get containers")["containers"].as_array().unwrap().iter().map(|row| row["name"].clone()))
+        };
+        tenant.save(&file("old", BUSYBOX)).text("apply -f f");
+        tenant.save(&file("new", "jeroboam/BUSYBOX:1")).fails("apply -f f --prune", 1, "invalid reference format");
+        assert_eq!(names(tenant), ["old"]);
+        tenant.text("container exec old true");
+        tenant.save(&file("new", BUSYBOX)).text("apply -f f --prune");
+        assert_eq!(names(tenant), ["new"]);
+    });
+}
+
+#[test]
 fn runs_at_once_leave_one_object_of_each_name() {
     let tenant = Tenant::with_settings(&[]);
     let template = "templates: [{name: t, coe: swarm, driver: local, image_id: none}]";
