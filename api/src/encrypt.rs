@@ -100,6 +100,19 @@ pub(crate) fn open(call: &Call<'_>, cluster_secrets: &ClusterSecrets, field: &st
 /// # Errors
 /// 503 if this member cannot encrypt.
 pub(crate) fn authorities(call: &Call<'_>, view: &(impl View + ?Sized), cluster: ClusterId, coe: &str) -> Result<Secrets, Error> {
+    keyed_authorities(call, view, cluster, coe).map(|(_, secrets)| secrets)
+}
+
+/// Like [`authorities`], and also returns the data key, for further secrets of the same command.
+///
+/// # Errors
+/// 503 if this member cannot encrypt.
+pub(crate) fn keyed_authorities(
+    call: &Call<'_>,
+    view: &(impl View + ?Sized),
+    cluster: ClusterId,
+    coe: &str,
+) -> Result<(DataKey, Secrets), Error> {
     let (key, data_key) = data_key(call, view, cluster)?;
     let now_ms = call.app.handle.platform().wall.now_ms();
     let make = |purpose: Purpose| -> Result<cluster_secrets::CertificateAuthority, Error> {
@@ -113,7 +126,7 @@ pub(crate) fn authorities(call: &Call<'_>, view: &(impl View + ?Sized), cluster:
         })
     };
     let authorities = Purpose::of(coe).iter().copied().map(make).collect::<Result<_, Error>>()?;
-    Ok(Secrets { data_key, authorities, ..Secrets::default() })
+    Ok((key, Secrets { data_key, authorities, ..Secrets::default() }))
 }
 
 /// Generates the CAs of a new cluster. Returns `None` if this member has no key; the first rotation then creates them.

@@ -175,6 +175,7 @@ fn removes_member(command: &Command, member: u64) -> bool {
 }
 
 fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
+    cluster::adoption::guard::admit(context, &command)?;
     match command {
         Command::MemberJoin(command) => member::apply::join(context, &command),
         Command::MemberStarted(command) => member::apply::started(context, &command),
@@ -238,6 +239,8 @@ fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
         Command::LedgerWrite(command) => ledger::write(context, command),
         Command::ClusterChange(command) => cluster::change::change(context, command),
         Command::ClusterResync(command) => cluster::resync::resync(context, command),
+        Command::ClusterAdopt(command) => cluster::adoption::apply::adopt(context, *command),
+        Command::AdoptionMove(command) => cluster::adoption::apply::advance(context, &command),
         Command::ClusterRestore(command) => cluster::restore::restore(context, &command),
         Command::ClusterAccess(command) => cluster::access::record(context, &command),
         Command::SnapshotCreate(command) => snapshot::apply::create(context, &command),

@@ -37,6 +37,22 @@ pub enum Setting<'a> {
     Group(&'a str),
 }
 
+/// A driver's records of an adopted cluster.
+pub struct Adopted {
+    /// The ledger.
+    pub rows: Vec<LedgerRow>,
+    /// The provisioner's secret, not yet encrypted.
+    pub secret: Vec<u8>,
+    /// The address of the cluster's API.
+    pub api_address: String,
+}
+
+impl Debug for Adopted {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Adopted").field("api_address", &self.api_address).finish_non_exhaustive()
+    }
+}
+
 /// The declaration of one driver. The defaults describe a driver for an existing endpoint that has no nodes of its own.
 pub trait Capabilities: Debug + Sync {
     /// The name that templates and members use.
@@ -170,6 +186,11 @@ pub trait Capabilities: Debug + Sync {
     /// Describes the rows of a cluster's ledger.
     fn inventory(&self, _rows: &[LedgerRow]) -> Result<Inventory, String> {
         Err(format!("driver {} does not record a cluster's cloud resources", self.name()))
+    }
+
+    /// Builds the records of an [adopted](crate::cluster::adoption) cluster from a description in the driver's own format.
+    fn adopt(&self, _records: Records<'_>, _description: &str) -> Result<Adopted, String> {
+        Err(format!("driver {} cannot adopt a cluster", self.name()))
     }
 
     /// The message for an action that is up to the administrator of the endpoint.

@@ -26,7 +26,10 @@ use crate::{
 };
 
 /// The newest cluster version this build knows.
-pub const VERSION: u32 = 21;
+pub const VERSION: u32 = 22;
+
+/// The cluster version from which clusters of Magnum are adopted.
+pub const ADOPTION: u32 = 22;
 
 /// The cluster version from which the containers of every new Swarm cluster have a network of their own.
 pub const CONTAINER_NETWORKS: u32 = 21;
@@ -180,6 +183,7 @@ pub fn needed(command: &Command) -> u32 {
         Command::SpecEncrypt(_) | Command::ContainerSession(_) => SERVING,
         Command::WorkloadSession(_) => POD_SESSIONS,
         Command::ClusterResync(_) => 16,
+        Command::ClusterAdopt(_) | Command::AdoptionMove(_) => ADOPTION,
         _ => FIRST,
     }
 }

@@ -173,11 +173,15 @@ ALL = [create_chart, resize_chart, stopped_server, delete_chart, create_topology
 STEPS: dict[str, Callable[[], None]] = {step.__name__: step for step in ALL}
 
 
+def serve_images() -> None:
+    registry.listen(OUTSIDE, registry.PORT, lambda name, _: registry.manifest(STATE / name) if name == CLOUD_CONTROLLER else None)
+
+
 def main(names: list[str]) -> None:
     if unknown := [name for name in names if name not in STEPS]:
         sys.exit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(STEPS)}")
     WORK.mkdir(parents=True, exist_ok=True)
-    registry.listen(OUTSIDE, registry.PORT, lambda name, _: registry.manifest(STATE / name) if name == CLOUD_CONTROLLER else None)
+    serve_images()
     for name in names or STEPS:
         print(name, flush=True)
         began = time.monotonic()

@@ -128,6 +128,17 @@ pub(super) const LINES: &[Line] = &[
         "Imports a template from Magnum. The result is created, unchanged or different.",
     ),
     fields(
+        "POST /v1/jeroboam/import/cluster",
+        crate::resource::cluster::import::declare_fields,
+        "Holds a running cluster of Magnum, or renews the records of a held one.",
+    ),
+    plain("GET /v1/jeroboam/adoptions/{cluster}", "Shows the stage of a cluster that Magnum has created."),
+    fields(
+        "POST /v1/jeroboam/adoptions/{cluster}",
+        crate::resource::cluster::adoption::declare_fields,
+        "Moves an adopted cluster to another stage. Use `jeroboam adopt`, which stops and starts the old controllers.",
+    ),
+    fields(
         "POST /v1/jeroboam/import/quota",
         crate::resource::quota::import::declare_fields,
         "Imports a quota from Magnum. The result is created, unchanged or different.",

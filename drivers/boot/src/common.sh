@@ -68,8 +68,8 @@ certify() {
     local wishes="$folder/$1.wishes"
     ! is_current "$folder/$1.crt" || return 0
     printf 'basicConstraints=critical,CA:FALSE\nkeyUsage=critical,digitalSignature\nextendedKeyUsage=serverAuth,clientAuth\n' >"$wishes"
-    # All authorities that a cluster ever has are called the same.
-    echo authorityKeyIdentifier=keyid >>"$wishes"
+    # All authorities that a cluster ever has are called the same. Those of Magnum before release 21 have no key identifier.
+    echo authorityKeyIdentifier=keyid,issuer >>"$wishes"
     [ -z "${3:-}" ] || echo "subjectAltName=$3" >>"$wishes"
     openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$folder/$1.key"
     openssl req -new -key "$folder/$1.key" -subj "$2" -out "$folder/$1.csr"

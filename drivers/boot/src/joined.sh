@@ -7,6 +7,19 @@ signal() { bash "$folder/join" "$@"; }
 
 server_metadata() { :; }
 
+# The successor of an adopted master keeps its name.
+name() { if [ -n "${NODE_NAME:-}" ]; then printf %s "$NODE_NAME"; else printf '%s-%06d' "$PREFIX" "$NUMBER"; fi; }
+
+# The files that the nodes of an adopted cluster have from its old driver.
+install_inherited_files() {
+    local mode path content
+    [ -s "$folder/inherited" ] || return 0
+    while read -r mode path content; do
+        base64 -d <<<"$content" >"$folder/inherited.new"
+        install -D -m "$mode" "$folder/inherited.new" "$path"
+    done <"$folder/inherited"
+}
+
 # These units never change, and systemd loads a new one by itself. A reload takes seconds while the node's pods start.
 activate() {
     systemctl enable -q --no-reload "$1"
@@ -45,6 +58,7 @@ begin_boot() {
     start_heartbeat
     check_image
     prepare_host
+    install_inherited_files
     [ -z "$IPV6_PODS" ] || prepare_ipv6
     # kubeadm's configuration names this directory, in which an image may have patches.
     mkdir -p /etc/kubernetes/patches

@@ -1,6 +1,7 @@
 //! The resources that a cluster's Kubernetes has created in the cloud, and the services that a cloud may lack.
+//!
+//! `cluster` is the name by which the cloud controller knows the cluster. It is the UUID, unless magnum-capi-helm has created the cluster.
 
-use model::id::ClusterId;
 use openstack_client::{Error, Session, cinder, octavia};
 
 /// The metadata key in which Cinder CSI records its cluster.
@@ -17,18 +18,17 @@ pub fn optional<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
 }
 
 /// Starts deleting the load balancers of services and ingresses, and their floating IPs. Returns whether none is left.
-pub async fn delete_load_balancers(session: &Session, cluster: ClusterId) -> Result<bool, Error> {
-    let cluster = cluster.to_string();
-    let balancers = optional(octavia::of_cluster(session, &cluster).await)?.unwrap_or_default();
+pub async fn delete_load_balancers(session: &Session, cluster: &str) -> Result<bool, Error> {
+    let balancers = optional(octavia::of_cluster(session, cluster).await)?.unwrap_or_default();
     for balancer in &balancers {
-        octavia::remove_of_cluster(session, &cluster, balancer).await?;
+        octavia::remove_of_cluster(session, cluster, balancer).await?;
     }
     Ok(balancers.is_empty())
 }
 
 /// Names the persistent volumes, which outlive their cluster.
-pub async fn describe_volumes(session: &Session, cluster: ClusterId) -> Result<Option<String>, Error> {
-    let volumes = optional(cinder::marked(session, CSI_CLUSTER, &cluster.to_string()).await)?.unwrap_or_default();
+pub async fn describe_volumes(session: &Session, cluster: &str) -> Result<Option<String>, Error> {
+    let volumes = optional(cinder::marked(session, CSI_CLUSTER, cluster).await)?.unwrap_or_default();
     let ids = Vec::from_iter(volumes.iter().take(MAX_NAMED).map(|volume| volume.id.as_str())).join(", ");
     let rest = volumes.len().saturating_sub(MAX_NAMED);
     let rest = if rest == 0 { String::new() } else { format!(", and {rest} more with the metadata {CSI_CLUSTER}={cluster}") };

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use model::{
-    cluster::{Cluster, ClusterSpec, resolved},
+    cluster::{Cluster, ClusterSpec, adoption::Adoption, resolved},
     container::{Container, ContainerSpec},
     driver::Subject,
     id::{ClusterId, ContainerId},
@@ -49,6 +49,8 @@ pub struct DesiredCluster {
     pub trust: Option<Trust>,
     /// The access to the cluster's ledger, if its provisioner uses the cluster's CAs.
     pub ledger: LedgerHandle,
+    /// Set if Magnum has created it.
+    pub adoption: Option<Box<Adoption>>,
 }
 
 impl DesiredCluster {
@@ -69,10 +71,13 @@ impl DesiredCluster {
     }
 
     /// Builds the desired state from a stored cluster, its template and its node groups.
-    pub fn new(cluster: &Cluster, mut template: TemplateSpec, groups: Vec<NodeGroup>) -> Self {
+    pub fn new(cluster: &Cluster, mut template: TemplateSpec, mut groups: Vec<NodeGroup>) -> Self {
         let mut spec = cluster.wanted.clone();
         if let Some(resolved) = &cluster.resolved {
             resolved.substitute(&mut spec, &mut template);
+        }
+        if let Some(adoption) = &cluster.adoption {
+            adoption.substitute(&mut spec, &mut groups);
         }
         let (backend_id, engine_id) = engine_id::recorded(cluster);
         Self {
@@ -91,6 +96,7 @@ impl DesiredCluster {
             authorities: CertificateAuthorities::default(),
             trust: None,
             ledger: LedgerHandle::default(),
+            adoption: cluster.adoption.clone(),
         }
     }
 }

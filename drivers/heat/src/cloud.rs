@@ -83,7 +83,7 @@ impl Cloud {
 
     /// Starts deleting those load balancers and their floating IPs. Returns whether none is left.
     pub(super) async fn delete_service_load_balancers(&self, cluster: ClusterId) -> Result<bool, Error> {
-        services::delete_load_balancers(&self.session, cluster).await.map_err(transport_error)
+        services::delete_load_balancers(&self.session, &cluster.to_string()).await.map_err(transport_error)
     }
 }
 

@@ -35,6 +35,7 @@ pub(super) fn api_sources(settings: &Settings, desired: &DesiredCluster) -> Resu
 pub(super) fn ssh_sources(desired: &DesiredCluster) -> Vec<String> {
     match SSH_ALLOWED_CIDRS.given(&desired.spec.labels).filter(|_| !SSH_ALLOWED_CIDRS.is_dormant(&desired.spec)) {
         Some(text) => labels::cidrs(text).iter().flatten().map(|range| range.trunc().to_string()).collect(),
+        None if desired.adoption.is_some() => Vec::new(),
         None => Vec::from_iter((desired.spec.keypair.is_some() || !control_plane::is_new(desired)).then(|| ANYWHERE.to_owned())),
     }
 }

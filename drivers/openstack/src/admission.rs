@@ -4,7 +4,7 @@
 //! pods may have no node at all. So the owner adds a match condition to the webhooks that cover those requests, and upkeep removes it.
 //! The condition's name is the only record, which is therefore right after any kind of restore.
 
-use std::time::Duration;
+use std::{borrow::Cow, time::Duration};
 
 use drivers_core::{Error, limit, untrusted::select::Fields};
 use drivers_engines::kubernetes::{client::Payload, list::list_all, object::list};
@@ -35,19 +35,23 @@ struct Exemption {
     /// Selects the webhooks, by API group and resource.
     resources: &'static [(&'static str, &'static str)],
     /// In CEL; false for those requests.
-    expression: &'static str,
+    expression: Cow<'static, str>,
 }
 
-const NONE: Exemption = Exemption { resources: &[], expression: "" };
+const NONE: Exemption = Exemption { resources: &[], expression: Cow::Borrowed("") };
 const MASTERS: Exemption = Exemption {
     resources: &[("", "nodes")],
-    expression: "!(request.resource.group == '' && request.resource.resource == 'nodes' && has(request.name) && \
+    expression: Cow::Borrowed(
+        "!(request.resource.group == '' && request.resource.resource == 'nodes' && has(request.name) && \
                  request.name.startsWith('master-'))",
+    ),
 };
 const RESTORE: Exemption = Exemption {
     resources: &[("", "nodes"), ("", "pods"), ("coordination.k8s.io", "leases"), ("certificates.k8s.io", "certificatesigningrequests")],
-    expression: "!(has(request.namespace) && request.namespace != '' ? request.namespace in ['kube-system', 'kube-node-lease'] : \
+    expression: Cow::Borrowed(
+        "!(has(request.namespace) && request.namespace != '' ? request.namespace in ['kube-system', 'kube-node-lease'] : \
                  request.resource.resource in ['nodes', 'csinodes', 'certificatesigningrequests'])",
+    ),
 };
 
 impl Exemption {
@@ -64,7 +68,7 @@ impl Exemption {
     fn patch(&self, webhook: &Value) -> Option<Value> {
         let present = list(webhook, "/matchConditions").iter().find(|condition| condition["name"] == CONDITION);
         let condition = match (self.concerns(webhook), present) {
-            (true, Some(present)) if present["expression"] == self.expression => return None,
+            (true, Some(present)) if present["expression"] == *self.expression => return None,
             (true, _) => json!({"name": CONDITION, "expression": self.expression}),
             (false, Some(_)) => json!({"name": CONDITION, "$patch": "delete"}),
             (false, None) => return None,
@@ -96,22 +100,33 @@ impl Exemption {
 }
 
 impl State {
+    /// The successors of adopted masters keep their names, which are valid in a string of CEL.
+    fn of_masters(&self) -> Exemption {
+        let names =
+            Vec::from_iter(self.masters().filter_map(|slot| slot.inherited_name.as_ref()).map(|name| format!("'{name}'"))).join(", ");
+        if names.is_empty() {
+            return MASTERS;
+        }
+        let named = format!("request.resource.resource == 'nodes' && has(request.name) && request.name in [{names}]");
+        Exemption { expression: format!("{} && !({named})", MASTERS.expression).into(), ..MASTERS }
+    }
+
     /// Returns the exemption that the booting nodes need.
-    fn exemption(&self, settings: &Settings) -> Option<&'static Exemption> {
+    fn exemption(&self, settings: &Settings) -> Option<Exemption> {
         let is_booting = |slot: &Slot| slot.boot == Boot::Waiting && slot.running_ms.is_some() && slot.hold().is_none();
         match &self.head.restore {
             _ if !settings.exempts_new_nodes => None,
             Some(restore) if restore.is_pending || restore.operation == self.head.operation => {
-                self.slots.values().any(is_booting).then_some(&RESTORE)
+                self.slots.values().any(is_booting).then_some(RESTORE)
             }
-            _ => (self.head.initialized && self.masters().any(is_booting)).then_some(&MASTERS),
+            _ => (self.head.initialized && self.masters().any(is_booting)).then(|| self.of_masters()),
         }
     }
 }
 
 /// Between operations: ends the exemption, unless a node is still booting.
 pub(super) async fn reconcile(settings: &Settings, api: &Api<'_>, state: &State) -> Result<(), Error> {
-    state.exemption(settings).unwrap_or(&NONE).apply(api, limit::LOOK).await
+    state.exemption(settings).unwrap_or(NONE).apply(api, limit::LOOK).await
 }
 
 impl Step<'_> {

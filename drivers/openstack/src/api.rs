@@ -17,7 +17,9 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{
-    Settings, describe,
+    Settings,
+    adopted::inherited::ETCD_CERTIFICATE,
+    describe,
     script::{self, ETCD_KEY},
     state::{Slot, State},
 };
@@ -72,7 +74,12 @@ impl<'a> Api<'a> {
     async fn etcd_access(&self) -> Result<Access, Error> {
         let (keys, now_ms) = (script::keys(self.desired).await?, self.desired.ledger.store()?.wall_ms());
         let failed = |error: certificates::Error| Error::Refused(format!("cannot sign a certificate for etcd: {error}"));
-        let authority = CertificateAuthority::with_key("etcd-ca", keys.get(ETCD_KEY).map_or("", String::as_str), now_ms).map_err(failed)?;
+        let key = keys.get(ETCD_KEY).map_or("", String::as_str);
+        let authority = match keys.get(ETCD_CERTIFICATE) {
+            Some(certificate) => CertificateAuthority::from_pem(certificate, key),
+            None => CertificateAuthority::with_key("etcd-ca", key, now_ms),
+        };
+        let authority = authority.map_err(failed)?;
         let client = certificates::Client { name: "jeroboam".to_owned(), organization: "jeroboam".to_owned(), now_ms, valid: LIFETIME };
         let issued = authority.issue_client(&client).map_err(failed)?;
         let identity = Identity::Certificate { key: issued.key.pem().to_owned(), certificate: issued.certificate_pem };

@@ -9,7 +9,7 @@ use drivers_core::{DesiredCluster, Error};
 use labels::Labels;
 use model::{
     cluster::upgrade::relabel,
-    driver::{Capabilities, Setting, Subject},
+    driver::{Adopted, Capabilities, Setting, Subject},
     ledger::{Inventory, LedgerRow},
     network::{Cidr, ClusterRanges},
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup, ROLE_WORKER},
@@ -20,8 +20,8 @@ use model::{
 };
 
 use super::{
-    MAX_NODES, NAME, api_server::ApiServer, change, control_plane, describe, dual_stack, forecast, kubelet_tls, networks, resolve,
-    state::State,
+    MAX_NODES, NAME, adopted::import, api_server::ApiServer, change, control_plane, describe, dual_stack, forecast, kubelet_tls, networks,
+    resolve, state::State,
 };
 
 /// The declaration of the driver `openstack`.
@@ -190,6 +190,10 @@ impl Capabilities for OpenStackCapabilities {
 
     fn check_kubeconfig(&self) -> Result<(), String> {
         Ok(())
+    }
+
+    fn adopt(&self, records: Records<'_>, description: &str) -> Result<Adopted, String> {
+        import::records(&of_records(records), description).map_err(|error| error.to_string())
     }
 
     fn inventory(&self, rows: &[LedgerRow]) -> Result<Inventory, String> {

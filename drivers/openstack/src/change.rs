@@ -62,6 +62,13 @@ fn check(before: &DesiredCluster, after: &DesiredCluster) -> Result<(), Error> {
     if after.spec.label_version == 0 {
         keep_api_ranges(before, after, "until the operator has run `jeroboam upgrade finalize`")?;
     }
+    if let Some(Label { name, .. }) =
+        changed(&before.spec.labels, &after.spec.labels).find(|label| after.adoption.is_some() && addons::is_foreign(label.name))
+    {
+        return Err(Error::Refused(format!(
+            "the label {name} cannot be changed, because Magnum has installed this cluster's add-ons; use Helm"
+        )));
+    }
     let adopts_labels = before.spec.label_version != after.spec.label_version;
     for Label { name, change, .. } in changed(&before.spec.labels, &after.spec.labels) {
         let Change::Elsewhere(remedy) = change else { continue };

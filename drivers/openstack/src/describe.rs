@@ -1,5 +1,6 @@
 //! Describes a cluster's records to the conductor and to users. None of it needs the cloud.
 
+use adoption::description::Stack;
 use drivers_core::{DesiredCluster, ObservedNode, Phase, Provisioned};
 use infrastructure::{Entry, Role, Stage, State as EntryState};
 use model::ledger::{Inventory, NodeProgress, Resource};
@@ -8,13 +9,21 @@ use super::state::{Boot, Slot, State};
 
 /// Returns `None` while the cluster has nothing in the cloud.
 pub(super) fn provisioned(desired: &DesiredCluster, state: &State) -> Option<Provisioned> {
+    let backend_id = desired.adoption.as_ref().map_or_else(|| desired.id.to_string(), |adoption| adoption.backend_name.clone());
+    if let Some(Stack { api_address, master_addresses, node_addresses, .. }) =
+        state.head.origin.as_ref().and_then(|origin| origin.stack.clone())
+    {
+        let (api_address, group_backend_ids) = (Some(api_address), Default::default());
+        let (phase, network, epoch) = (Phase::Ready, None, None);
+        return Some(Provisioned { backend_id, group_backend_ids, phase, api_address, network, master_addresses, node_addresses, epoch });
+    }
     state.ledger.entries().find(|entry| entry.state != EntryState::Abandoned)?;
     let addresses = |of_masters| {
         state.slots.values().map(Slot::serving).filter(|slot| slot.is_master() == of_masters).filter_map(Slot::address).collect()
     };
     let host = state.endpoint().and_then(|endpoint| endpoint.floating.as_ref().or(endpoint.fixed.as_ref()));
     Some(Provisioned {
-        backend_id: desired.id.to_string(),
+        backend_id,
         // With an ID, a group is known to be able to hold more nodes than its size.
         group_backend_ids: desired.groups.iter().map(|group| (group.name.clone(), group.id.to_string())).collect(),
         phase: match (&state.config, state.head.initialized) {

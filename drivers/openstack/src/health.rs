@@ -6,10 +6,12 @@ use certificates::CertificateAuthority;
 use drivers_core::{DesiredCluster, Error, provision::Condition};
 use futures::future::join_all;
 use infrastructure::{Inspection, Kind, Role, spec::NodeId};
+use model::cluster::adoption::Need;
 use openstack_client::Collection;
 use serde_json::Value;
 
 use super::{
+    adopted,
     api::Api,
     audit, change,
     progress::summary,
@@ -40,7 +42,8 @@ pub(super) async fn condition(epoch: Option<u64>, desired: &DesiredCluster) -> R
     let store = desired.ledger.store()?;
     let Some(row) = store.row(desired.id, HEAD).await? else { return Ok(None) };
     let head: Head = state::decode(&row)?;
-    let is_suspect = epoch.is_some_and(|epoch| head.is_suspect(desired, epoch));
+    // No search runs for a cluster that is only read.
+    let is_suspect = epoch.is_some_and(|epoch| head.is_suspect(desired, epoch)) && adopted::permits(desired, Need::Workers);
     let hold = head.hold(desired).or_else(|| is_suspect.then(|| "they have not been compared with the cloud since a restore".to_owned()));
     let authority = expiry(desired.authorities.signer_certificate(), store.wall_ms()).map(|end| format!("the CA {end}; rotate it"));
     let (is_held, is_due) = (hold.is_some(), is_suspect || head.upkeep.is_some_and(|upkeep| upkeep.due_ms <= store.now_ms()));

@@ -60,7 +60,9 @@ impl Configuration<'_> {
 
     /// For `kubeadm init` and its phases. The configuration that masters share lacks the names in this one's certificate.
     pub(super) fn init(&self, is_shared: bool) -> Result<String, Error> {
-        Ok(documents(&self.init_documents(is_shared)?))
+        // kubeadm would reset kube-proxy's settings in an upgrade.
+        let proxy = self.config.inherited.as_ref().map(|inherited| inherited.kubeadm.proxy.clone()).filter(Value::is_object);
+        Ok(documents(&Vec::from_iter(self.init_documents(is_shared)?.into_iter().chain(proxy))))
     }
 
     /// Makes kubeadm pull an image of etcd that has `etcdutl`.
@@ -100,6 +102,9 @@ impl Configuration<'_> {
             let names = own.into_iter().flat_map(|own| &own.names).map(String::as_str);
             cluster["apiServer"]["certSANs"] = ["127.0.0.1", "localhost"].into_iter().chain(public).chain(names).collect();
         }
+        if let Some(inherited) = &self.config.inherited {
+            inherited.extend_cluster(&mut cluster, !options.registry.is_empty());
+        }
         let kubelet = json!({
             "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", "failSwapOn": false,
             "cgroupDriver": if self.systemd_cgroups { "systemd" } else { "cgroupfs" },
@@ -132,9 +137,11 @@ impl Configuration<'_> {
             certificate,
             key,
         ];
+        let flags = &self.config.options.kubelet;
+        let flags = self.config.inherited.as_ref().map_or_else(|| flags.clone(), |inherited| inherited.kubelet_flags(flags));
         let registration = json!({
             "name": self.slot.name(), "criSocket": "unix:///run/containerd/containerd.sock", "ignorePreflightErrors": IGNORED_CHECKS,
-            "kubeletExtraArgs": arguments(&self.config.options.kubelet, &own),
+            "kubeletExtraArgs": arguments(&flags, &own),
         });
         Ok(
             json!({"apiVersion": API_VERSION, "kind": kind, "nodeRegistration": registration, "patches": {"directory": "/etc/kubernetes/patches"}}),

@@ -13,6 +13,7 @@
 //!
 //! A master's server is given up only in `masters`, and `succession` has its states until the next one has booted. Between operations,
 //! `upkeep` repairs drift and stores the `health`. An `audit` holds a cluster whose records are older than the cloud, until a `resync`.
+//! A cluster that Magnum has created is `adopted`.
 //!
 //! # Invariants
 //! * Only the first master of a cluster in which no master has ever booted starts an empty etcd.
@@ -22,6 +23,7 @@
 
 mod access;
 mod admission;
+mod adopted;
 mod api;
 mod api_server;
 mod audit;
@@ -89,7 +91,7 @@ use drivers_core::{
     trust::Token,
 };
 use model::{
-    cluster::{master::MIN_MASTERS, obstacle::Obstacle, resync::Findings, upgrade::relabel},
+    cluster::{adoption::Stage, master::MIN_MASTERS, obstacle::Obstacle, resync::Findings, upgrade::relabel},
     id::OperationId,
     operation::Kind,
     peer::join::{JoinRequest, JoinResponse},
@@ -99,6 +101,7 @@ use model::{
 use openstack_client::{HttpTransport, Limits, Rate, Session, Throttle, Transport, keystone, nova};
 use tokio::time::Instant;
 
+use self::adopted::handover;
 use self::{api::Api, caches::Caches, edit::Edit, owner::Owner, progress::Verdict, resolve::failed, step::Step, store::Objects};
 pub use self::{capabilities::OpenStackCapabilities, settings::Settings, store::Store};
 
@@ -274,9 +277,12 @@ impl Provisioner for OpenStack {
     }
 
     async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
-        let state = owner::read(cluster).await?;
+        let mut state = owner::read(cluster).await?;
+        if adopted::stage(cluster) == Some(Stage::Returned) {
+            state.hand_back();
+        }
         // The load balancers of services may outlast the ledger's resources.
-        if state.ledger.is_empty() && !state.head.initialized {
+        if state.ledger.is_empty() && !state.head.initialized && state.head.origin.is_none() {
             return Ok(Progress::Done(()));
         }
         let call = Box::pin(async { Step::load(self, mark.epoch, cluster).await?.delete(mark).await });
@@ -284,14 +290,17 @@ impl Provisioner for OpenStack {
     }
 
     async fn kept(&self, operation: OperationId, cluster: &DesiredCluster) -> Option<String> {
+        if adopted::stage(cluster) == Some(Stage::Returned) {
+            return Some("handed back to Magnum; the cluster keeps running".to_owned());
+        }
         let (mut state, own) = (owner::read(cluster).await.ok()?, operation.to_string());
         let kept = state.head.kept.iter().filter(|(operation, _)| *operation == own || state.config.is_none());
         let mut parts = vec![progress::summary(kept.map(|(_, sentence)| sentence.clone()), "; ")];
         // A cluster that has never run has no volumes, and its project may be out of reach.
-        if state.config.is_none() && state.head.initialized {
+        if state.config.is_none() && (state.head.initialized || state.head.origin.is_some()) {
             let list = async {
                 let session = self.session_of(cluster, &mut state).await?;
-                services::describe_volumes(&session, cluster.id).await.map_err(failed("Cinder's volumes"))
+                services::describe_volumes(&session, &state.cloud_name(cluster)).await.map_err(failed("Cinder's volumes"))
             };
             let listed = with_timeout(limit::LOOK, "list the volumes", list).await;
             parts.extend(listed.unwrap_or_else(|error| Some(format!("any persistent volumes were kept, but cannot be named: {error}"))));
@@ -301,7 +310,8 @@ impl Provisioner for OpenStack {
 
     async fn obstacles(&self, cluster: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
         let head = cluster.ledger.store()?.row(cluster.id, state::HEAD).await?.as_ref().map(state::decode::<state::Head>).transpose()?;
-        Ok(Vec::from_iter(head.and_then(|head| head.hold(cluster)).map(|reason| Obstacle { reason, ..Obstacle::default() })))
+        let hold = head.and_then(|head| head.hold(cluster)).map(|reason| Obstacle { reason, ..Obstacle::default() });
+        Ok(hold.into_iter().chain(Box::pin(handover::obstacles(&self.settings, cluster)).await?).collect())
     }
 
     async fn pending(&self, cluster: &DesiredCluster, kind: Kind) -> Result<Pending, Error> {
@@ -341,7 +351,8 @@ impl Provisioner for OpenStack {
 #[async_trait]
 impl Nodes for OpenStack {
     async fn list(&self, cluster: &DesiredCluster) -> Result<Option<Vec<ObservedNode>>, Error> {
-        Ok(Some(describe::nodes(&owner::read(cluster).await?)))
+        let is_stack = cluster.adoption.as_ref().is_some_and(|adoption| adoption.is_stack());
+        Ok(if is_stack { None } else { Some(describe::nodes(&owner::read(cluster).await?)) })
     }
 
     async fn edit(&self, mark: &Mark, cluster: &DesiredCluster, edit: NodeEdit<'_>) -> Result<Progress<()>, Error> {
@@ -436,11 +447,19 @@ impl Upkeep for OpenStack {
     }
 
     async fn condition(&self, epoch: Option<u64>, cluster: &DesiredCluster) -> Result<Option<Condition>, Error> {
-        health::condition(epoch, cluster).await
+        let Some(mut condition) = health::condition(epoch, cluster).await? else { return Ok(None) };
+        Box::pin(handover::add_condition(&self.settings, cluster, epoch.is_some(), &mut condition)).await?;
+        Ok(Some(condition))
     }
 
     async fn survey(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Findings, Error> {
-        let call = Box::pin(async { Box::pin(resync::survey(Step::load(self, epoch, cluster).await?)).await });
+        let call = Box::pin(async {
+            let step = Step::load(self, epoch, cluster).await?;
+            match adopted::stage(cluster) {
+                Some(Stage::Held) => Box::pin(handover::first_plan(step)).await,
+                _ => Box::pin(resync::survey(step)).await,
+            }
+        });
         with_timeout(limit::PROVISION, "list the cluster's resources", call).await
     }
 }

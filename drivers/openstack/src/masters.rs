@@ -8,10 +8,15 @@ use infrastructure::{
     gate::{Clearance, Objection, Retirement},
     spec::NodeId,
 };
-use model::{cluster::skew::KubeVersion, snapshot::Snapshot, template::TemplateSpec};
+use model::{
+    cluster::{adoption::Need, skew::KubeVersion},
+    snapshot::Snapshot,
+    template::TemplateSpec,
+};
 use openstack_client::{Collection, glance, nova};
 
 use super::{
+    adopted,
     definition::master_group,
     progress::summary,
     resolve::{self, failed},
@@ -117,6 +122,9 @@ impl Step<'_> {
     }
 
     async fn review(&self, successors: &Successors) -> Result<Clearance, Error> {
+        if !adopted::permits(self.desired, Need::Whole) {
+            return Err(Error::Refused("the masters of an adopted cluster cannot change before the commit".to_owned()));
+        }
         let (before, mut after, leaving) = (self.state.clone().serving(), self.state.clone(), Vec::from_iter(successors.keys().cloned()));
         for (id, machine) in successors {
             match machine {

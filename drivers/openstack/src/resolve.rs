@@ -89,6 +89,7 @@ pub(super) async fn config(
         source: Some(source(desired)),
         proven: None,
         trial: None,
+        inherited: None,
     })
 }
 
@@ -108,8 +109,11 @@ pub(super) async fn refresh(settings: &Settings, desired: &DesiredCluster, confi
         Options { pods, services, insecure_registry, ..Options::of(desired)? },
         cloud.addons.with_external_grpc(settings.autoscaler_address.clone()),
     );
-    let addons = catalog.plan(desired, cloud, &options.pods, &config.volume_zones)?.after(&config.addons);
-    let (api_server, needs_trust) = (ApiServer::of(&desired.spec.labels, &options.api_server)?, catalog.calls_cloud(desired, cloud)?);
+    let (addons, needs_trust) = match config.inherited {
+        Some(_) => (catalog.plan_adopted(desired, cloud, &options.pods)?, false),
+        None => (catalog.plan(desired, cloud, &options.pods, &config.volume_zones)?, catalog.calls_cloud(desired, cloud)?),
+    };
+    let (addons, api_server) = (addons.after(&config.addons), ApiServer::of(&desired.spec.labels, &options.api_server)?);
     config.proven.get_or_insert_with(|| Box::new((config.options.clone(), config.api_server.clone())));
     *config = Config { options: options.with_addons(&addons), api_server, addons, needs_trust, source, ..config.clone() };
     Ok(())
@@ -228,6 +232,7 @@ pub(super) fn draft(volume_zones: &[String], desired: &DesiredCluster, group: &N
         kube_tag: if is_master { kubeadm::version(&spec.labels)? } else { String::new() },
         is_spread,
         has_signed_kubelet: kubelet_tls::is_certain(desired),
+        is_inherited: false,
         control_plane: if is_master { ControlPlane::of(desired)? } else { None },
         definition: Some(definition::of(desired, group)),
         registration: if is_master { None } else { Some([node_labels::labels(group)?, node_labels::taints(group)?]) },

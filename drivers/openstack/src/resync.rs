@@ -127,6 +127,7 @@ impl Resync<'_> {
                 // This keeps the servers' order, which tells the newest master. One whose boot is only assumed must not pass on its image.
                 slot.running_ms = Some(self.known.as_ref().map_or(0, |_| self.step.now_ms).saturating_add(server.serial));
                 slot.predecessors = recorded.iter().flat_map(|old| old.predecessors.iter().chain(&old.addresses.fixed)).cloned().collect();
+                slot.inherited_name = recorded.as_ref().and_then(|old| old.inherited_name.clone());
                 slot.boot = if self.known.is_none() { Boot::Up } else { Boot::Waiting };
                 self.notes.push(format!("{} has the server {}; replace it before the next CA rotation", slot.name(), server.id));
                 self.changed.insert(id.clone());

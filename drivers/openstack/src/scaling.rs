@@ -42,7 +42,8 @@ pub struct Instance {
     pub id: String,
     /// Its state.
     pub state: InstanceState,
-    index: Option<u64>,
+    /// Names it in a resize: its index or, for a node of Cluster API, its server.
+    reference: Option<String>,
     /// Whether the group's stored size includes it.
     counts: bool,
 }
@@ -80,7 +81,7 @@ pub struct Template {
 pub struct Resize {
     /// The new size.
     pub node_count: u32,
-    /// The indexes of the nodes to remove.
+    /// The nodes to remove.
     pub remove: Vec<String>,
 }
 
@@ -121,10 +122,11 @@ fn instances(state: &State, group: &NodeGroup, leaving: &[String]) -> Vec<Instan
         let counts = state != InstanceState::Deleting && vacancies > 0;
         vacancies -= usize::from(counts);
         let id = slot.server.as_ref().map_or_else(|| format!("jeroboam:///{}", slot.name()), |server| format!("openstack:///{server}"));
-        instances.push(Instance { id, state, index: Some(slot.id.index), counts });
+        let reference = if slot.machine.is_inherited { slot.external_id() } else { slot.id.index.to_string() };
+        instances.push(Instance { id, state, reference: Some(reference), counts });
     }
     let planned =
-        |number| Instance { id: format!("jeroboam:///{prefix}/{number}"), state: InstanceState::Creating, index: None, counts: true };
+        |number| Instance { id: format!("jeroboam:///{prefix}/{number}"), state: InstanceState::Creating, reference: None, counts: true };
     instances.extend((0..vacancies.min(super::MAX_NODES as usize)).map(planned));
     instances
 }
@@ -186,7 +188,7 @@ impl Group {
         let is_named = |instance: &Instance| instance.state != InstanceState::Deleting && ids.contains(&instance.id);
         // During a surge there are more running nodes than the size, and any of them may be the one that it includes.
         let fewer = self.count(|instance| is_named(instance) && (instance.counts || instance.state == InstanceState::Running));
-        let remove = self.instances.iter().filter(|instance| is_named(instance)).filter_map(|instance| Some(instance.index?.to_string()));
+        let remove = self.instances.iter().filter(|instance| is_named(instance)).filter_map(|instance| instance.reference.clone());
         Ok((self.count(is_named) > 0).then(|| Resize { node_count: self.spec.node_count.saturating_sub(fewer), remove: remove.collect() }))
     }
 }

@@ -10,6 +10,7 @@ use model::ledger::digest;
 use secrets::Secret;
 
 use super::{
+    adopted::inherited,
     api_server::AUDIT_POLICY,
     control_plane,
     join::LIFETIME,
@@ -22,7 +23,8 @@ use super::{
 
 /// The files of the keys that all masters share. The two CAs are not those whose certificates tenants can request: one of the front
 /// proxy's can impersonate every user.
-const KEYS: [&str; 3] = [ETCD_KEY, FRONT_PROXY_KEY, "accounts.key"];
+const KEYS: [&str; 3] = [ETCD_KEY, FRONT_PROXY_KEY, ACCOUNTS_KEY];
+pub(super) const ACCOUNTS_KEY: &str = "accounts.key";
 pub(super) const ETCD_KEY: &str = "etcd.key";
 pub(super) const FRONT_PROXY_KEY: &str = "front-proxy.key";
 
@@ -47,6 +49,7 @@ pub(super) async fn keys(desired: &DesiredCluster) -> Result<BTreeMap<String, St
 pub(super) async fn with_new_front_proxy_key(desired: &DesiredCluster) -> Result<Secret, Error> {
     let (mut keys, key) = (keys(desired).await?, PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?);
     keys.insert(FRONT_PROXY_KEY.to_owned(), key.pem().to_owned());
+    keys.remove(inherited::FRONT_PROXY_CERTIFICATE);
     Ok(Secret::new(state::encode(&keys)?))
 }
 
@@ -64,15 +67,16 @@ pub(super) async fn render(
         config,
         slot,
         group: desired.groups.iter().find(|group| group.name == slot.machine.group),
-        endpoint: endpoint.fixed.as_deref().unwrap_or_default(),
+        endpoint: config.inherited.as_ref().map(|inherited| &inherited.host).or(endpoint.fixed.as_ref()).map_or("", String::as_str),
         public_endpoint: endpoint.floating.as_deref(),
         version,
         systemd_cgroups,
     };
     let authority = desired.authorities.valid_at(store.wall_ms()).await?;
     let mut files = vec![hold("ca.crt", authority.certificate_pem()), hold("join.yaml", &kubeadm.join()?)];
+    let mut keys = if slot.is_master() || config.inherited.is_some() { keys(desired).await? } else { BTreeMap::new() };
+    files.extend(config.inherited.as_ref().map(|_| hold("inherited", &inherited::take_files(&mut keys, slot.is_master()))));
     if slot.is_master() {
-        let keys = keys(desired).await?;
         files.extend(keys.iter().map(|(name, key)| hold(name, key)));
         let encryption = control_plane::encryption_file(&slot.machine, &config.options, super::require(keys.get(ETCD_KEY))?);
         files.extend(encryption.map(|file| hold("encryption.yaml", &file)));
@@ -125,7 +129,9 @@ fn settings(state: &State, slot: &Slot) -> Result<Vec<(&'static str, String)>, E
     let [http_proxy, https_proxy, no_proxy] = config.proxies.clone();
     let ipv6 = config.dual_stack.as_ref();
     let no_proxy = ipv6.map(|ipv6| format!("{},{},", ipv6.pods, ipv6.services)).unwrap_or_default() + &no_proxy;
+    let balancer = config.inherited.as_ref().map(|inherited| &inherited.host).or(state.head.balancer.fixed.as_ref());
     Ok(vec![
+        ("NODE_NAME", slot.inherited_name.clone().unwrap_or_default()),
         ("PREFIX", slot.id.group.clone()),
         ("NUMBER", slot.id.index.to_string()),
         ("ADDRESS", slot.addresses.fixed.clone().unwrap_or_default()),
@@ -134,7 +140,7 @@ fn settings(state: &State, slot: &Slot) -> Result<Vec<(&'static str, String)>, E
         ("SNAPSHOT_PARTS", state.restoring().map_or(0, |restore| restore.parts).to_string()),
         ("PREDECESSORS", predecessors.join(" ")),
         ("MASTERS", masters.join(" ")),
-        ("BALANCER", state.head.balancer.fixed.clone().unwrap_or_default()),
+        ("BALANCER", balancer.cloned().unwrap_or_default()),
         ("API_PORT", config.api_port.to_string()),
         ("PODS", config.options.pods.clone()),
         ("IPV6_PODS", ipv6.map(|ipv6| ipv6.pods.clone()).unwrap_or_default()),

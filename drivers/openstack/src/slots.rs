@@ -44,6 +44,7 @@ impl Slot {
             predecessors: Vec::new(),
             claim: None,
             former: None,
+            inherited_name: None,
         }
     }
 

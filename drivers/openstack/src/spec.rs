@@ -9,7 +9,7 @@ use infrastructure::{
 
 use super::{
     access::{self, ANYWHERE},
-    networks,
+    networks, slots,
     state::{Boot, Config, Slot, State},
 };
 
@@ -21,16 +21,24 @@ const FROM_WORKERS: [(&str, u16); 6] = [("tcp", 10_250), ("udp", 8472), ("tcp", 
 pub(super) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Spec {
     let chosen = labels::API_SERVER_FIXED_IP.given(&labels::active(&desired.spec, &desired.spec.labels)).map(str::to_owned);
     let node = |slot: &Slot| (slot.id.clone(), Node { is_permanent: state.is_permanent(slot), ..slot.machine.node.clone() });
+    let policies = state.slots.values().filter_map(|slot| Some((slot.id.group.clone(), slot.machine.policy.clone()?)));
+    let mut inherited = config.inherited.as_ref().map(|inherited| inherited.server_groups.clone()).unwrap_or_default();
+    inherited.retain(|prefix, _| desired.groups.iter().any(|group| slots::prefix(group) == *prefix && !group.leaves()));
     Spec {
         external_network: config.external_network.clone(),
         network: config.network.clone(),
         ipv6_subnet: config.dual_stack.as_ref().map(|ipv6| ipv6.subnet.clone()),
         port_security: networks::has_port_security(desired),
-        rules: rules(config, &access::ssh_sources(desired)),
+        // An adopted cluster keeps the rules of its old driver, which fit its pod network.
+        rules: if config.inherited.is_some() {
+            ssh_rules(&access::ssh_sources(desired))
+        } else {
+            rules(config, &access::ssh_sources(desired))
+        },
         balancer: config.balancer.clone(),
         balancer_address: state.head.balancer.fixed.clone().filter(|_| state.head.initialized).or(chosen),
         paused: state.slots.values().flat_map(paused).collect(),
-        server_groups: state.slots.values().filter_map(|slot| Some((slot.id.group.clone(), slot.machine.policy.clone()?))).collect(),
+        server_groups: policies.chain(inherited).collect(),
         nodes: state.slots.values().map(node).collect(),
     }
 }
@@ -55,6 +63,12 @@ fn over_ipv6(rule: &Rule) -> Option<Rule> {
     Some(Rule { source, ..*rule })
 }
 
+fn ssh_rules(sources: &[String]) -> Vec<Rule> {
+    let of =
+        |tier| sources.iter().map(move |range| Rule { tier, protocol: "tcp", ports: Some((22, 22)), source: Source::Cidr(range.clone()) });
+    [Tier::Masters, Tier::Workers].into_iter().flat_map(of).collect()
+}
+
 /// Workers never reach etcd. SSH and the API are open only over IPv4.
 fn rules(config: &Config, ssh_sources: &[String]) -> Vec<Rule> {
     let rule = |tier, protocol, ports, source| Rule { tier, protocol, ports, source };
@@ -73,9 +87,7 @@ fn rules(config: &Config, ssh_sources: &[String]) -> Vec<Rule> {
     if config.dual_stack.is_some() {
         rules.extend(Vec::from_iter(rules.iter().filter_map(over_ipv6)));
     }
-    for tier in [Tier::Masters, Tier::Workers] {
-        rules.extend(ssh_sources.iter().map(|range| rule(tier, "tcp", Some((22, 22)), Source::Cidr(range.clone()))));
-    }
+    rules.extend(ssh_rules(ssh_sources));
     rules.extend(config.uses_keepalived().then(|| rule(Tier::Masters, VRRP, None, Source::Tier(Tier::Masters))));
     let listed = config.api_sources.iter().cloned().map(Source::Cidr);
     let sources = listed.chain([if config.api_sources.is_empty() { anywhere() } else { Source::Subnet }]);

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use drivers_cloud::{addons::Plan, kubeadm::Options};
-use drivers_core::Error;
+use drivers_core::{DesiredCluster, Error};
 use infrastructure::{
     Addresses, Entry, Failure, Ledger, Role, Stage,
     spec::{Balancer, Flavor, Network, Node, NodeId, Tier},
@@ -14,8 +14,15 @@ use model::ledger::{LedgerRow, TOKEN_PREFIX, TUNNEL};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
-    access::RangeChange, api_server::ApiServer, audit::Audit, control_plane::ControlPlane, dual_stack::DualStack, succession::Former,
-    upkeep::Upkeep, zones::Avoided,
+    access::RangeChange,
+    adopted::{Origin, inherited::Inherited},
+    api_server::ApiServer,
+    audit::Audit,
+    control_plane::ControlPlane,
+    dual_stack::DualStack,
+    succession::Former,
+    upkeep::Upkeep,
+    zones::Avoided,
 };
 
 pub(super) const HEAD: &str = "head";
@@ -84,6 +91,8 @@ pub(super) struct Head {
     pub kept: Vec<(String, String)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub avoided: Vec<Avoided>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
 }
 
 /// A restore of the cluster's state.
@@ -196,6 +205,8 @@ pub(super) struct Config {
     /// Meanwhile, the [definition](Machine::definition) of a master whose boot proves the present options.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited: Option<Box<Inherited>>,
 }
 
 impl Config {
@@ -238,6 +249,9 @@ pub(super) struct Machine {
     /// Whether the cluster's CA is known to sign its kubelet's serving certificate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_signed_kubelet: bool,
+    /// Whether Cluster API has booted it, so that it runs none of our services.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_inherited: bool,
 }
 
 /// One intended node. A worker's slot is replaced by another; a master keeps its slot and gets a new server.
@@ -264,6 +278,9 @@ pub(super) struct Slot {
     /// Set from the start of a master's replacement until its new server has booted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former: Option<Box<Former>>,
+    /// The name that Cluster API has given its Node. A master's successors keep it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited_name: Option<String>,
 }
 
 impl Slot {
@@ -272,7 +289,7 @@ impl Slot {
     }
 
     pub(super) fn name(&self) -> String {
-        self.id.name()
+        self.inherited_name.clone().unwrap_or_else(|| self.id.name())
     }
 
     pub(super) fn has_failed(&self) -> bool {
@@ -439,6 +456,11 @@ impl State {
                 .map(|slot| (&slot.addresses, slot.machine.node.floating_ip))?,
         };
         (addresses.fixed.is_some() && (!needs_floating || addresses.floating.is_some())).then_some(addresses)
+    }
+
+    /// Returns the name by which the cloud controller knows the cluster.
+    pub(super) fn cloud_name(&self, desired: &DesiredCluster) -> String {
+        self.head.origin.as_ref().map_or_else(|| desired.id.to_string(), |origin| origin.cloud_name.clone())
     }
 
     pub(super) fn require_config(&self) -> Result<&Config, Error> {

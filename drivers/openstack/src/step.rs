@@ -5,12 +5,21 @@ use std::{sync::Arc, time::Duration};
 use drivers_cloud::services;
 use drivers_core::{DesiredCluster, Error, Mark, NodeEdit, Progress};
 use infrastructure::{Kind, Spec};
+use model::cluster::adoption::{Need, Stage};
 use openstack_client::Session;
 use secrets::Secret;
 
 use super::{
-    OpenStack, Settings, api::Api, caches::Caches, capabilities, definition, edit::Edit, owner::Owner, progress::Verdict, resolve, script,
-    spec, state::State,
+    OpenStack, Settings,
+    adopted::{self, handover},
+    api::Api,
+    caches::Caches,
+    capabilities, definition,
+    edit::Edit,
+    owner::Owner,
+    progress::Verdict,
+    resolve, script, spec,
+    state::State,
 };
 
 /// While only boots are awaited, the cloud is read this often.
@@ -81,8 +90,16 @@ impl<'a> Step<'a> {
         Ok(spec::of(state, state.require_config()?, self.desired))
     }
 
+    /// Fails unless an adopted cluster may be changed now.
+    pub(super) async fn require_control(&self) -> Result<(), Error> {
+        Box::pin(handover::require_control(self.settings, self.desired, &self.state)).await
+    }
+
     /// Fails unless the records are current, and clears up after the operation before this one.
     pub(super) async fn take_over(&mut self, operation: &str) -> Result<(), Error> {
+        if self.state.head.operation != operation {
+            self.require_control().await?;
+        }
         self.audit(false).await?;
         self.refuse_if_held()?;
         if self.state.head.operation == operation { Ok(()) } else { self.end_holds().await }
@@ -90,6 +107,10 @@ impl<'a> Step<'a> {
 
     /// Saves the state, and makes one pass from it. Returns whether the next can build on that at once.
     pub(super) async fn pass(&mut self, purpose: Purpose) -> Result<bool, Error> {
+        // The ledger of a returned cluster has only the workers that were added here.
+        if adopted::stage(self.desired) != Some(Stage::Returned) || self.state.head.origin.is_some() {
+            self.require_control().await?;
+        }
         self.save().await?;
         let mut spec = self.state.config.is_some().then(|| self.spec_of(&self.state)).transpose()?;
         if let Some(spec) = spec.as_mut().filter(|_| purpose == Purpose::Upkeep) {
@@ -171,7 +192,7 @@ impl<'a> Step<'a> {
             }
             Verdict::Done if !self.is_incomplete => match Box::pin(self.awaits_listener()).await? {
                 true => Ok(Progress::Working { poll_after: self.settings.cloud.poll }),
-                false => Ok(Progress::Done(self.state)),
+                false => Box::pin(self.label_new_nodes()).await.map(|()| Progress::Done(self.state)),
             },
             Verdict::Done | Verdict::Working(_) => Ok(Progress::Working { poll_after }),
         }
@@ -179,6 +200,15 @@ impl<'a> Step<'a> {
 
     /// Makes one pass of the cluster's deletion.
     pub(super) async fn delete(mut self, mark: &Mark) -> Result<Progress<()>, Error> {
+        let is_returned = adopted::stage(self.desired) == Some(Stage::Returned);
+        if is_returned {
+            self.state.hand_back();
+        } else if !adopted::permits(self.desired, Need::Deletion) {
+            return Err(Error::Refused("the cluster's adoption has not been committed".to_owned()));
+        }
+        if let Some(stack) = self.state.head.origin.as_ref().and_then(|origin| origin.stack.clone()) {
+            return Box::pin(self.delete_stack(mark, &stack)).await;
+        }
         self.audit(true).await?;
         if self.refuse_if_held().is_err() {
             self.state.ledger = self.survey().await?.adopt(&self.state.ledger, |_| false, self.now_ms).map_err(Error::Refused)?.ledger;
@@ -190,7 +220,17 @@ impl<'a> Step<'a> {
         // The cloud controller would create its load balancers again while a server runs.
         let has_servers = self.state.ledger.entries().any(|entry| entry.role.kind() == Kind::Server && entry.id.is_some());
         let failure = |error| Error::from_openstack("failed to delete the load balancers of services", &error);
-        let is_done = !has_servers && services::delete_load_balancers(&self.session, self.desired.id).await.map_err(failure)?;
-        Ok(if is_done && self.state.head.settled_ms.is_some() { Progress::Done(()) } else { Progress::Working { poll_after } })
+        let name = self.state.cloud_name(self.desired);
+        let is_done = is_returned || (!has_servers && services::delete_load_balancers(&self.session, &name).await.map_err(failure)?);
+        if !is_done || self.state.head.settled_ms.is_none() {
+            return Ok(Progress::Working { poll_after });
+        }
+        if let Some(origin) = self.state.head.origin.as_mut() {
+            let kept = origin.delete_credential(&self.session).await;
+            origin.credential = None;
+            self.state.head.kept.splice(0..0, kept.map(|sentence| (mark.operation.to_string(), sentence)));
+            self.save().await?;
+        }
+        Ok(Progress::Done(()))
     }
 }

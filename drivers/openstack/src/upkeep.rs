@@ -4,10 +4,12 @@
 
 use drivers_core::{DesiredCluster, Error, limit};
 use infrastructure::{Change, Entry, Reconciler, State as EntryState};
+use model::cluster::adoption::Need;
 use serde::{Deserialize, Serialize};
 
 use super::{
     OpenStack, Settings, admission,
+    adopted::{self, handover},
     api::Api,
     health::{ADDRESS, BALANCER},
     members, owner,
@@ -57,12 +59,18 @@ async fn update_objects(settings: &Settings, api: &Api<'_>, state: &State, epoch
     let is_current = state.head.hold(api.desired).is_none() && !state.head.is_suspect(api.desired, epoch);
     let webhooks = async { if is_current { admission::reconcile(settings, api, state).await } else { Ok(()) } };
     let (webhooks, members) = tokio::join!(webhooks, limit::with_timeout(limit::LOOK, "store api_url", members::publish(settings, api)));
-    webhooks.and(members)
+    webhooks.and(members).and(Box::pin(state.update_adopted(api)).await)
 }
 
 impl OpenStack {
     /// Makes one round, and describes its repairs. If the cloud fails, the objects in the cluster are updated nevertheless.
     pub(super) async fn keep_up(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Vec<String>, Error> {
+        if !adopted::permits(cluster, Need::Workers) {
+            return Ok(Vec::new());
+        }
+        if cluster.adoption.is_some() {
+            Box::pin(handover::require_control(&self.settings, cluster, &owner::read(cluster).await?)).await?;
+        }
         let round = Box::pin(async { Box::pin(Step::load(self, epoch, cluster).await?.make_round()).await });
         let result = limit::with_timeout(limit::PROVISION, "respond to a check for drift", round).await;
         let without_cloud = async {

@@ -7,6 +7,9 @@ use crate::{
     json::{items, shown, text, title},
 };
 
+/// The annotation of each object that `jeroboam adopt` has paused.
+pub const PAUSE_ANNOTATION: &str = "jeroboam.adoption";
+
 const JANITOR: &str = "janitor.capi.stackhpc.com";
 const ADDON_PROVIDER: &str = "addons.stackhpc.com";
 const CLUSTER_API: &str = "cluster.x-k8s.io";
@@ -42,7 +45,8 @@ pub(crate) fn check_objects(evidence: &Evidence, report: &mut Report) {
         report.require(metadata["deletionTimestamp"].is_null(), Code::Busy, || format!("the {title} is being deleted"));
         // Its status may be stale, and another tool may be moving it.
         let is_paused = object["spec"]["paused"] == true || metadata["annotations"].get("cluster.x-k8s.io/paused").is_some();
-        report.require(!is_paused, Code::Busy, || format!("the {title} is paused"));
+        let is_ours = metadata["annotations"].get(PAUSE_ANNOTATION).is_some();
+        report.require(!is_paused || is_ours, Code::Busy, || format!("the {title} is paused"));
         for finalizer in items(metadata, "/finalizers").iter().map(|finalizer| finalizer.as_str().unwrap_or_default()) {
             report.require(is_known(finalizer), Code::Controller, || format!("the {title} has the unknown finalizer {finalizer}"));
             if finalizer == JANITOR {
@@ -52,7 +56,9 @@ pub(crate) fn check_objects(evidence: &Evidence, report: &mut Report) {
         match text(object, "/kind") {
             Some("Cluster" | "KubeadmControlPlane" | "MachineDeployment") => {
                 let is_seen = metadata["generation"].is_u64() && object["status"]["observedGeneration"] == metadata["generation"];
-                report.require(is_seen, Code::Busy, || format!("Cluster API has not yet acted on the last change of the {title}"));
+                // The pause is itself a change.
+                report
+                    .require(is_seen || is_ours, Code::Busy, || format!("Cluster API has not yet acted on the last change of the {title}"));
             }
             Some("HelmRelease" | "Manifests") => check_addon(evidence, object, report),
             _ => {}

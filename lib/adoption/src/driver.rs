@@ -23,6 +23,15 @@ pub enum Driver {
 }
 
 impl Driver {
+    /// Its name in reports and in the API.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::CapiHelm => "magnum-capi-helm",
+            Self::ClusterApi => "magnum-cluster-api",
+            Self::Heat => "heat",
+        }
+    }
+
     /// Fails unless the objects carry the cluster's UUID.
     pub(crate) fn of(evidence: &Evidence) -> Result<Self, String> {
         let backend = evidence.backend_name().ok_or("Magnum has recorded neither a stack nor a Cluster for it")?;
@@ -46,7 +55,7 @@ impl Driver {
     }
 
     /// Whether a MachineDeployment is that of Magnum's node group with this name.
-    pub(crate) fn deploys(self, deployment: &Value, group: &str) -> bool {
+    pub fn deploys(self, deployment: &Value, group: &str) -> bool {
         if self == Self::ClusterApi {
             return label(deployment, "topology.cluster.x-k8s.io/deployment-name") == Some(group);
         }

@@ -1,6 +1,6 @@
 //! The objects that were read about one cluster, without their secrets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,8 @@ pub const KEYS: [&str; 4] = ["ca", "etcd", "proxy", "sa"];
 
 /// Labels may hold passwords, and Nova shows an administrator the user data, which has the CAs' keys.
 const OPENSTACK_FIELDS: &str = "id uuid name project_id tenant_id status cluster_id stack_id api_address role node_count \
-    stack_status provisioning_status locked OS-EXT-STS:task_state device_id network_id port_id vip_port_id floating_ip_address";
+    stack_status provisioning_status locked OS-EXT-STS:task_state device_id network_id port_id vip_port_id floating_ip_address \
+    fixed_ips vip_address provider OS-EXT-AZ:availability_zone policy policies";
 
 const STATUS_FIELDS: &str = "phase ready observedGeneration updatedReplicas nodeRef network router controlPlaneSecurityGroup \
     workerSecurityGroup apiServerLoadBalancer";
@@ -36,6 +37,7 @@ pub enum Resource {
     SecurityGroup,
     Balancer,
     FloatingIp,
+    ServerGroup,
 }
 
 /// Everything that [`inspect`](crate::inspect) judges. An object that does not exist is left out.
@@ -119,7 +121,8 @@ impl Evidence {
         self.objects.iter().find(|object| object["kind"] == kind && object["metadata"]["name"] == name)
     }
 
-    pub(crate) fn resources(&self, kind: Resource) -> &[Value] {
+    /// The cloud's resources of one kind.
+    pub fn resources(&self, kind: Resource) -> &[Value] {
         self.resources.get(&kind).map_or(&[], Vec::as_slice)
     }
 
@@ -138,6 +141,12 @@ impl Evidence {
         self.all("Machine").filter_map(server_of).map(str::to_owned).collect()
     }
 
+    /// The IDs of the server groups that new servers join.
+    pub fn server_groups(&self) -> BTreeSet<String> {
+        let templates = self.all("OpenStackMachineTemplate");
+        templates.filter_map(|template| text(template, "/spec/template/spec/serverGroup/id")).map(str::to_owned).collect()
+    }
+
     /// The IDs of the resources that the whole cluster uses.
     pub fn shared_resources(&self) -> Vec<(Resource, String)> {
         let status = &self.only("OpenStackCluster")["status"];
@@ -154,7 +163,8 @@ impl Evidence {
     }
 }
 
-pub(crate) fn server_of(machine: &Value) -> Option<&str> {
+/// Returns the ID of the server of a Machine or a Node.
+pub fn server_of(machine: &Value) -> Option<&str> {
     text(machine, "/spec/providerID")?.strip_prefix("openstack://")?.rsplit('/').next().filter(|id| !id.is_empty())
 }
 

@@ -12,11 +12,7 @@ const DEPLOYMENT: &str = "MachineDeployment";
 
 pub(crate) fn check(evidence: &Evidence, driver: Driver, report: &mut Report) {
     let sets = Vec::from_iter(evidence.all(CONTROL_PLANE).chain(evidence.all(DEPLOYMENT)));
-    let is_for = |set: &Value, group: &Value| match text(group, "/role") {
-        Some("master") => set["kind"] == CONTROL_PLANE,
-        Some(_) => set["kind"] == DEPLOYMENT && text(group, "/name").is_some_and(|group| driver.deploys(set, group)),
-        None => false,
-    };
+    let is_for = |set: &Value, group: &Value| is_for(driver, set, group);
     let has_control_plane = evidence.referenced(&evidence.only("Cluster")["spec"]["controlPlaneRef"]).is_some();
     report.require(has_control_plane, Code::Mismatch, || format!("the Cluster has no {CONTROL_PLANE}"));
     for set in &sets {
@@ -44,12 +40,25 @@ pub(crate) fn check(evidence: &Evidence, driver: Driver, report: &mut Report) {
     }
 }
 
+fn is_for(driver: Driver, set: &Value, group: &Value) -> bool {
+    match text(group, "/role") {
+        Some("master") => set["kind"] == CONTROL_PLANE,
+        Some(_) => set["kind"] == DEPLOYMENT && text(group, "/name").is_some_and(|group| driver.deploys(set, group)),
+        None => false,
+    }
+}
+
+/// Returns the control plane or the MachineDeployment of one of Magnum's node groups.
+pub(crate) fn set_of<'a>(evidence: &'a Evidence, driver: Driver, group: &Value) -> Option<&'a Value> {
+    evidence.objects.iter().find(|set| is_for(driver, set, group))
+}
+
 fn owns(set: &Value, machine: &Value) -> bool {
     let key = if set["kind"] == CONTROL_PLANE { "cluster.x-k8s.io/control-plane-name" } else { "cluster.x-k8s.io/deployment-name" };
     agree(label(machine, key), text(set, "/metadata/name"))
 }
 
-fn machines<'a>(evidence: &'a Evidence, set: &'a Value) -> impl Iterator<Item = &'a Value> {
+pub(crate) fn machines<'a>(evidence: &'a Evidence, set: &'a Value) -> impl Iterator<Item = &'a Value> {
     evidence.all("Machine").filter(move |machine| owns(set, machine))
 }
 

@@ -34,6 +34,18 @@ pub(crate) fn check(evidence: &Evidence, report: &mut Report) {
         format!("its address is {} in Magnum, and {address} in Cluster API", shown(&evidence.cluster, "/api_address"))
     });
     check_address(evidence, cluster, report);
+    check_credentials(evidence, cluster, report);
+}
+
+/// The commit takes the cloud's credentials from the old controllers by deleting one Secret, which no other cluster may need.
+fn check_credentials(evidence: &Evidence, cluster: &Value, report: &mut Report) {
+    let secret = shown(cluster, "/spec/identityRef/name");
+    let is_own = evidence.backend_name().is_some_and(|name| secret.starts_with(&format!("{name}-")));
+    let mut of_servers = evidence.all("OpenStackMachine").filter_map(|machine| text(machine, "/spec/identityRef/name"));
+    let is_secret = text(cluster, "/spec/identityRef/type").is_none_or(|kind| kind == "Secret");
+    report.require(is_own && is_secret && of_servers.all(|other| other == secret), Code::Setting, || {
+        format!("its credentials for the cloud ({secret}) are not in one Secret of its own")
+    });
 }
 
 fn check_address(evidence: &Evidence, cluster: &Value, report: &mut Report) {
@@ -68,5 +80,6 @@ fn word(kind: Resource) -> &'static str {
         Resource::SecurityGroup => "security group",
         Resource::Balancer => "load balancer",
         Resource::FloatingIp => "floating IP",
+        Resource::ServerGroup => "server group",
     }
 }

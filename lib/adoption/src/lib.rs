@@ -1,25 +1,31 @@
 //! Judges whether a running cluster of Magnum can be adopted. Pure: the caller reads the [`Evidence`], and [`inspect`] returns a [`Report`].
 //!
 //! Magnum, Cluster API, the cloud and the cluster's Nodes must agree (`groups`, `machines`, `infrastructure`), nothing may be under way
-//! (`activity`), and each setting must be one that a driver writes (`settings`).
+//! (`activity`), and each setting must be one that a driver writes (`settings`). For a cluster that passes,
+//! [`import_request`] writes the [`description`] that the members take.
 //!
 //! # Invariants
 //! * A missing field, a failed read and an unknown setting are obstacles. No default stands in for them.
 //! * [`Evidence`] holds no key, token or file content, so it can be attached to a bug report.
 
 mod activity;
+mod describe;
+pub mod description;
 mod driver;
 mod evidence;
 mod groups;
 mod infrastructure;
+mod inheritance;
 mod json;
 mod keys;
 mod machines;
 mod report;
 mod settings;
 
+pub use activity::PAUSE_ANNOTATION;
+pub use describe::{Originals, import_request};
 pub use driver::Driver;
-pub use evidence::{Evidence, KEYS, Resource};
+pub use evidence::{Evidence, KEYS, Resource, server_of};
 pub use report::{Code, Group, Obstacle, Report, Verdict};
 
 /// Reports each obstacle to the adoption of a cluster.

@@ -258,6 +258,7 @@ pub fn eligibility(view: &(impl View + ?Sized), entry: &CatalogEntry, cluster: &
     let target = entry.fleet.as_ref().and_then(|fleet| KubeVersion::parse(&fleet.kube_version));
     Ok(Eligibility::Waiting(match cluster.wanted.labels.get(window::LABEL).and_then(|text| Window::parse(text)) {
         None => "has no maintenance window",
+        Some(_) if !cluster.permits(cluster::adoption::Need::Whole) => "is being adopted from Magnum",
         Some(_) if cluster.status().in_progress() => "has an operation in progress",
         Some(_) if cluster.status().failed() => "has a failed operation",
         Some(_) if observed.and_then(|observed| observed.health) != Some(Health::Healthy.into()) => "is not healthy",

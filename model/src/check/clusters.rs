@@ -4,6 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::indexes::serials;
 use crate::{
+    cluster::adoption::{Need, Stage},
+    operation::{self, Kind, Subject},
+};
+use crate::{
     cluster::{Cluster, Status},
     container::{Container, Wanted},
     id::ClusterId,
@@ -27,6 +31,7 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
     containers(view, &meta, &clusters, violations)?;
     workloads(view, &meta, &clusters, violations)?;
     nodes(view, &meta, &clusters, violations)?;
+    adoptions(view, &clusters, violations)?;
     owners(view, &clusters, violations)
 }
 
@@ -131,6 +136,25 @@ fn nodes(view: &(impl View + ?Sized), meta: &Meta, clusters: &Clusters, violatio
     }
     for removed in record::all::<RemovedNodes>(view)?.iter().filter(|removed| !clusters.contains_key(&removed.cluster)) {
         violations.push(format!("deleted cluster {} still has a list of removed nodes", removed.cluster));
+    }
+    Ok(())
+}
+
+/// Checks that no adopted cluster has an operation that its stage does not permit.
+fn adoptions(view: &(impl View + ?Sized), clusters: &Clusters, violations: &mut Vec<String>) -> Result<(), Fault> {
+    for (cluster, stage) in clusters.values().filter_map(|cluster| Some((cluster, cluster.adoption.as_ref()?.stage()))) {
+        for open in operation::query::open(view, cluster.id)?.iter().filter(|open| matches!(open.subject(), Subject::Cluster)) {
+            let has_master = open.roll.iter().flat_map(|roll| roll.resume()).any(|node| node.master);
+            let need = match open.kind() {
+                Kind::ClusterDelete if stage == Stage::Returned => continue,
+                Kind::ClusterDelete => Need::Deletion,
+                Kind::ClusterUpdate | Kind::ClusterResize | Kind::ClusterHeal | Kind::NodeGroupUpdate if !has_master => Need::Workers,
+                _ => Need::Whole,
+            };
+            if !stage.permits(need) {
+                violations.push(format!("cluster {} is {}, and has the operation {}", cluster.id, stage.word(), open.kind().word()));
+            }
+        }
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 //!
 //! A *forced* deletion always ends within [`FORCE_TIMEOUT_MS`], and reports the resources that it could not delete.
 
+use super::adoption::{Need, guard};
 use crate::{
     Change,
     cluster::{
@@ -31,7 +32,7 @@ pub(crate) fn delete(context: &mut Context<'_>, command: &ClusterDelete) -> Comm
 pub(crate) fn delete_many(context: &mut Context<'_>, command: &ClustersDelete) -> CommandResult {
     let mut number = 0;
     for one in &command.deletes {
-        match delete(context, one) {
+        match guard::ensure(context, one.id, Need::Deletion).and_then(|()| delete(context, one)) {
             Ok(_) => number += 1,
             Err(Abort::Refused(_)) => {}
             Err(fault @ Abort::Fault(_)) => return Err(fault),

@@ -9,6 +9,7 @@
 //! A master is healed only while the others keep their quorum ([`master`]). The nodes of a group marked for deletion are not healed, nor
 //! are those beyond their group's size.
 
+use super::adoption::Need;
 use crate::{
     Change,
     cluster::{
@@ -37,7 +38,7 @@ pub const DEFAULT_DELAY_S: u64 = 300;
 
 /// Returns the delay before a failed node is replaced, in milliseconds of log time, or `None` if auto-healing is off.
 pub fn policy(cluster: &Cluster) -> Option<u64> {
-    if !enabled(cluster) {
+    if !enabled(cluster) || !cluster.permits(Need::Workers) {
         return None;
     }
     let seconds = label(cluster, "auto_healing_after").and_then(|text| text.parse().ok()).unwrap_or(DEFAULT_DELAY_S);
@@ -58,7 +59,8 @@ fn has_agent(cluster: &Cluster) -> bool {
 }
 
 fn label(cluster: &Cluster, name: &str) -> Option<String> {
-    cluster.wanted.labels.get(name).map(|value| value.trim().to_ascii_lowercase())
+    let implied = || cluster.adoption.as_ref()?.implied_labels.get(name);
+    cluster.wanted.labels.get(name).or_else(implied).map(|value| value.trim().to_ascii_lowercase())
 }
 
 /// Returns the log time at which `node` is due for replacement, given the cluster's groups and nodes. `None` if it is ready, already being
@@ -68,7 +70,9 @@ pub fn due_ms(cluster: &Cluster, (groups, nodes): (&[NodeGroup], &[Node]), node:
     let machine = Machine::of(node)?;
     let group = groups.iter().find(|group| group.name == machine.group && !group.leaves())?;
     let heals = if node.master {
-        Gate::MasterReplacement.is_open(cluster_version) && master::ensure_quorum(cluster, group, nodes, &machine).is_ok()
+        Gate::MasterReplacement.is_open(cluster_version)
+            && cluster.permits(Need::Whole)
+            && master::ensure_quorum(cluster, group, nodes, &machine).is_ok()
     } else {
         !Gate::SurplusNodes.is_open(cluster_version) || removal::failed_surplus(group, nodes).iter().all(|surplus| surplus.id != node.id)
     };

@@ -15,6 +15,7 @@ use crate::{
 };
 
 pub(crate) mod access;
+pub mod adoption;
 pub mod brake;
 pub mod change;
 pub(crate) mod completion;
@@ -104,6 +105,9 @@ pub struct Cluster {
     /// The IDs behind the names in `wanted` and in the template.
     #[prost(message, optional, boxed, tag = "210")]
     pub resolved: Option<Box<resolved::ResolvedIds>>,
+    /// Set if Magnum has created it.
+    #[prost(message, optional, boxed, tag = "270")]
+    pub adoption: Option<Box<adoption::Adoption>>,
 }
 
 /// The user-defined fields of a cluster, with the template's values copied at creation. Absent fields are null in the API.

@@ -6,6 +6,7 @@
 
 use prost::Message;
 
+mod adoption;
 mod catalog;
 mod cluster;
 mod cluster_secrets;
@@ -28,6 +29,7 @@ mod template;
 pub(crate) mod texts;
 mod workload;
 
+pub use adoption::{AdoptionMove, ClusterAdopt};
 pub use catalog::{CatalogSet, FleetAdvance, FleetSet, WaveMember};
 pub use cluster::{
     ClusterAccess, ClusterChange, ClusterCreate, ClusterCredentials, ClusterDelete, ClusterHeal, ClusterReset, ClusterResize,
@@ -73,7 +75,7 @@ pub struct Proposal {
     /// The command.
     #[prost(
         oneof = "Command",
-        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238, 240, 241, 250, 260, 261, 262"
+        tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, 236, 237, 238, 240, 241, 250, 260, 261, 262, 270, 271"
     )]
     pub command: Option<Command>,
 }
@@ -352,4 +354,10 @@ pub enum Command {
     /// Record an interactive command in a pod.
     #[prost(message, tag = "262")]
     WorkloadSession(WorkloadSession),
+    /// Store a running cluster of Magnum.
+    #[prost(message, tag = "270")]
+    ClusterAdopt(Box<ClusterAdopt>),
+    /// Move an adopted cluster to another stage.
+    #[prost(message, tag = "271")]
+    AdoptionMove(AdoptionMove),
 }

@@ -21,6 +21,7 @@ fn key_texts(command: &Command) -> [&str; 2] {
         Command::TemplateImport(command) => [&command.spec.name, &command.project_id],
         Command::TemplateUpdate(command) => [&command.spec.name, ""],
         Command::ClusterCreate(command) => [&command.spec.name, ""],
+        Command::ClusterAdopt(command) => [&command.cluster.wanted.name, &command.cluster.project_id],
         Command::ContainerCreate(command) => [&command.spec.name, ""],
         Command::ContainerUpdate(command) => [&command.spec.name, ""],
         Command::ContainerRollout(command) => [&command.target.spec.name, ""],

@@ -50,6 +50,12 @@ pub(crate) fn retain_after_deletion(context: &mut Context<'_>, cluster: ClusterI
     Ok(())
 }
 
+/// Deletes the operations that are retained for a cluster which was handed back, and is now adopted again.
+pub(crate) fn forget(context: &mut Context<'_>, cluster: ClusterId) -> Result<(), Fault> {
+    query::of_cluster(context.tables, cluster, usize::MAX)?.iter().for_each(|operation| record::delete(context.tables, operation));
+    Ok(())
+}
+
 /// Deletes up to `limit` expired operations of deleted clusters.
 pub(crate) fn expire(context: &mut Context<'_>, limit: usize) -> Result<usize, Fault> {
     let due = due_keys(context, Index::OperationByForget, limit)?;

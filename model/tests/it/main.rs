@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod accidents;
+mod adoption;
 mod cluster;
 mod cluster_secrets;
 mod container;

@@ -1,6 +1,8 @@
 //! Reads a cluster's resources in the cloud.
 
 use adoption::{Evidence, Resource};
+use http::{HeaderName, HeaderValue, Method};
+use input::percent::encoded;
 use openstack_client::{Collection, Error, Session, Target};
 use serde::Deserialize;
 use serde_json::Value;
@@ -18,7 +20,8 @@ pub(super) async fn read_stack(session: &Session, id: &str, evidence: &mut Evide
 
 pub(super) async fn read_resources(session: &Session, evidence: &mut Evidence) -> Result<(), Error> {
     let servers = evidence.servers();
-    for (kind, id) in evidence.shared_resources().into_iter().chain(servers.iter().map(|id| (Resource::Server, id.clone()))) {
+    let groups = evidence.server_groups().into_iter().map(|id| (Resource::ServerGroup, id));
+    for (kind, id) in evidence.shared_resources().into_iter().chain(groups).chain(servers.iter().map(|id| (Resource::Server, id.clone()))) {
         let collection = match kind {
             Resource::Network => Collection::NETWORKS,
             Resource::Subnet => Collection::SUBNETS,
@@ -26,6 +29,7 @@ pub(super) async fn read_resources(session: &Session, evidence: &mut Evidence) -
             Resource::SecurityGroup => Collection::SECURITY_GROUPS,
             Resource::Balancer => Collection::BALANCERS,
             Resource::Server => Collection::SERVERS,
+            Resource::ServerGroup => Collection::SERVER_GROUPS,
             Resource::Stack | Resource::Port | Resource::FloatingIp => continue,
         };
         collection.show(session, &id, "").await?.iter().for_each(|found| evidence.add_resource(kind, found));
@@ -39,4 +43,20 @@ pub(super) async fn read_resources(session: &Session, evidence: &mut Evidence) -
         addresses.iter().for_each(|address| evidence.add_resource(Resource::FloatingIp, address));
     }
     Ok(())
+}
+
+/// Reads the key pair of a cluster's creator, as an administrator may from version 2.10 of Nova's API.
+pub(super) async fn public_key(session: &Session, cluster: &Value) -> Result<Option<String>, Error> {
+    let Some((name, user)) = cluster["keypair"].as_str().zip(cluster["user_id"].as_str()).filter(|(name, _)| !name.is_empty()) else {
+        return Ok(None);
+    };
+    let version = (HeaderName::from_static("x-openstack-nova-api-version"), HeaderValue::from_static("2.10"));
+    let response = session
+        .ask(Target::NOVA, Method::GET, &format!("/os-keypairs/{}?user_id={}", encoded(name), encoded(user)), None, &[version])
+        .await?;
+    match response.status.as_u16() {
+        404 => Ok(None),
+        200 => Ok(serde_json::from_slice::<Value>(&response.body).unwrap_or_default()["keypair"]["public_key"].as_str().map(str::to_owned)),
+        status => Err(Error::Refused { service: Target::NOVA.name.to_owned(), status, message: response.message() }),
+    }
 }

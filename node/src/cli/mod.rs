@@ -111,7 +111,7 @@ enum Command {
     Recover(recover::Recover),
     /// Import templates, quotas or the configuration from Magnum
     Import(Group<import::Import>),
-    /// Inspect Magnum's running clusters for an adoption
+    /// Take over Magnum's running clusters, or hand them back
     Adopt(Group<adopt::Adopt>),
     Credential(credential::Credential),
     /// Print a completion script for a shell

@@ -14,7 +14,7 @@ const VERSION: (HeaderName, HeaderValue) =
 const DRY_RUN: (HeaderName, HeaderValue) = (HeaderName::from_static("jeroboam-dry-run"), HeaderValue::from_static("true"));
 
 /// A route that Magnum lacks.
-pub(super) const STATUS: &str = "/jeroboam/status";
+pub(crate) const STATUS: &str = "/jeroboam/status";
 
 /// The waits before a request is repeated after a transient failure. Together they outlast a leader election.
 const RETRY_WAITS: [Duration; 3] = [Duration::from_millis(250), Duration::from_secs(1), Duration::from_secs(4)];
@@ -56,7 +56,7 @@ impl Service {
     }
 
     /// The route must be idempotent, because the request may be repeated.
-    pub(super) async fn post(&self, path: &str, body: &Value, dry_run: bool) -> Result<Object, Error> {
+    pub(crate) async fn post(&self, path: &str, body: &Value, dry_run: bool) -> Result<Object, Error> {
         let headers = if dry_run { vec![VERSION, DRY_RUN] } else { vec![VERSION] };
         self.send(Method::POST, path, Some(body), &headers).await
     }

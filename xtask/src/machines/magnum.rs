@@ -73,6 +73,9 @@ pub(super) fn start(cloud: &OpenStack) -> Result<()> {
     let helm = which("helm").unwrap_or_default();
     let wrapper = format!("#!/bin/sh\n[ \"$1\" = upgrade ] && set -- \"$@\" --values '{state}/values.json'\nexec '{helm}' \"$@\"\n");
     files::write_program(&format!("{state}/helm"), &wrapper)?;
+    // For `jeroboam adopt`.
+    let options = cloud.command("echo --magnum-python ${bin}/python --magnum-config ${etc}/magnum/magnum.conf")?.read()?;
+    files::write(&format!("{state}/host-options"), options)?;
     cloud.up(&["magnum", "magnum-conductor"])?.cancel();
     say!("Magnum is at http://127.0.0.1:{}/v1", cloud.port("magnum").unwrap_or_default());
     Ok(())

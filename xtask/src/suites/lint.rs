@@ -46,6 +46,7 @@ pub(crate) fn clippy(steps: &Steps) -> Result<()> {
 pub(crate) fn scripts(steps: &Steps) -> Result<()> {
     steps.require("shellcheck", shellcheck)?;
     steps.require("ruff", ruff)?;
+    steps.require("Python types", mypy)?;
     steps.require("eslint and JavaScript types", javascript)
 }
 
@@ -65,6 +66,12 @@ fn ruff() -> Result<()> {
     let (venv, sources) = (install::python("ruff-0.17.8", &["ruff==0.17.8"])?, &sources(&["*.py"])?);
     cmd!("{venv}/bin/ruff check --no-cache --force-exclude {sources...}").run()?;
     cmd!("{venv}/bin/ruff format --no-cache --force-exclude --check {sources...}").run()
+}
+
+/// Checks the Python that the product ships. Magnum and its libraries are only on the operator's host.
+fn mypy() -> Result<()> {
+    let (venv, sources) = (install::python("mypy-1.18.2", &["mypy==1.18.2"])?, &sources(&["node/src/*.py"])?);
+    cmd!("{venv}/bin/mypy --disallow-untyped-defs --ignore-missing-imports --cache-dir /dev/null {sources...}").run()
 }
 
 fn javascript() -> Result<()> {

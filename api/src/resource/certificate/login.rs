@@ -2,6 +2,7 @@
 //!
 //! The certificate names the Keystone user and the group of a role. It is handed out only once its event is in the log.
 
+use model::{Class, cluster::adoption::Need};
 use std::time::Duration;
 
 use certificates::Client;
@@ -75,6 +76,17 @@ pub(crate) async fn issue(call: &Call<'_>) -> Result<Reply<ExecCredential<'stati
     let view = call.read_newest().await?.view;
     let cluster = allowed(call, &*view, call.param(0), role.rule)?;
     driver::require_maintenance(call, &cluster.driver, "issue short-lived credentials")?;
+    // The owner binds the viewers' group once it may write, and a Heat stack has no binding for either.
+    if cluster
+        .adoption
+        .as_ref()
+        .is_some_and(|found| found.is_stack() || (role.name == VIEWER.name && !found.stage().permits(Need::Workers)))
+    {
+        return Err(Error::class(
+            Class::Conflict,
+            format!("this cluster of Magnum lacks the role {}; use a kubeconfig without a role", role.name),
+        ));
+    }
     let secrets = secrets_of(&*view, &cluster)?;
     drop(view);
 

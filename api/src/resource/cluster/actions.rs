@@ -263,6 +263,11 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
             let groups: Vec<NodeGroup> = details.groups.iter().cloned().map(resolved::group).collect();
             warnings.extend(versions::Upgrade { cluster, groups: &groups, only, from, to, images: &images }.check()?);
         }
+        if cluster.adoption.is_some() && only.is_none() {
+            warnings.push(
+                "the add-ons that Magnum has installed, such as the pod network and the cloud controller, are not upgraded".to_owned(),
+            );
+        }
         let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         Ok(Command::ClusterUpgrade(ClusterUpgrade {
             id: details.cluster.id,

@@ -133,6 +133,10 @@ pub(crate) struct ClusterResponse<'a> {
     label_differences: LabelDifferences<'a>,
     created_at: Timestamp,
     updated_at: Option<Timestamp>,
+    /// Only for a cluster that Magnum has created.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "super::adoption::Origin")]
+    adoption: Option<super::adoption::Origin>,
     /// The reason of each failed node group. Only in the response to a `GET` of one failed cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "BTreeMap<String, String>")]
@@ -162,6 +166,7 @@ impl<'a> ClusterResponse<'a> {
             label_differences: LabelDifferences::new(&details.inherited, &wanted.labels),
             created_at: Timestamp(cluster.created_ms),
             updated_at: cluster.updated_ms.map(Timestamp),
+            adoption: super::adoption::Origin::of(cluster),
             faults: None,
         }
     }

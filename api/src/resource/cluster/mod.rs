@@ -2,6 +2,7 @@
 
 pub(crate) mod actions;
 pub(crate) mod admission;
+pub(crate) mod adoption;
 pub(crate) mod bulk_delete;
 pub(crate) mod change;
 pub(crate) mod classic;
@@ -12,6 +13,7 @@ pub(crate) mod details;
 pub(crate) mod driver;
 pub(crate) mod events;
 mod filter;
+pub(crate) mod import;
 pub(crate) mod nominal;
 pub(crate) mod obstacles;
 pub(crate) mod operations;

@@ -3,5 +3,5 @@
 //! As in Magnum, invalid node labels and taints ([`node_metadata`]) are a 409, not a 400.
 
 pub(crate) mod current;
-mod node_metadata;
+pub(super) mod node_metadata;
 mod operations;

@@ -63,7 +63,7 @@ pub(super) fn labels(labels: &BTreeMap<String, String>) -> Result<(), Error> {
 ///
 /// # Errors
 /// 400 if the value is not a list, 409 for an invalid taint.
-pub(super) fn taints(given: Given<Value>) -> Result<Vec<Taint>, Error> {
+pub(crate) fn taints(given: Given<Value>) -> Result<Vec<Taint>, Error> {
     match given {
         Given::Absent | Given::Null => Ok(Vec::new()),
         Given::Set(Value::List(list)) if list.len() <= TAINTS => list.into_iter().map(taint).collect(),

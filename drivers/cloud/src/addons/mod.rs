@@ -86,6 +86,12 @@ pub fn honours(label: &str) -> bool {
         || DEFAULT.addons.values().flat_map(Addon::labels).any(|known| known == label)
 }
 
+/// Returns whether a label belongs to an add-on that an adopted cluster has from its old driver, and that is left as it is.
+pub fn is_foreign(label: &str) -> bool {
+    let mut others = DEFAULT.addons.values().filter(|addon| addon.label.as_deref() != Some(AUTO_SCALING)).flat_map(Addon::labels);
+    label == "octavia_lb_healthcheck" || others.any(|known| known == label)
+}
+
 /// Validates the labels of the built-in add-ons. The API calls this without knowing the catalog of the cluster's future owner.
 pub(crate) fn check(desired: &DesiredCluster) -> Result<(), Error> {
     for (_, addon) in DEFAULT.selected(desired)? {
@@ -172,6 +178,15 @@ impl Catalog {
             keystone_auth: has(KEYSTONE_AUTH),
             own_network: selected.iter().any(|(_, addon)| addon.network_driver.is_some()),
         })
+    }
+
+    /// Plans the add-ons of an adopted cluster. It keeps its pod network and all others, but its autoscaler ran in the management cluster.
+    pub fn plan_adopted(&self, desired: &DesiredCluster, settings: &Settings, pod_cidr: &str) -> Result<Plan, Error> {
+        let (mut catalog, mut desired) = (self.clone(), desired.clone());
+        catalog.addons.retain(|_, addon| addon.label.as_deref() == Some(AUTO_SCALING));
+        desired.spec.labels.retain(|name, _| !is_foreign(name));
+        desired.template.network_driver = None;
+        Ok(Plan { own_network: true, ..catalog.plan(&desired, settings, pod_cidr, &[])? })
     }
 
     /// Returns whether an add-on of a new cluster will call the cloud with the cluster's trust.

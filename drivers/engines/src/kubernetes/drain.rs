@@ -59,7 +59,7 @@ impl Pod {
 }
 
 /// Cordons the nodes and evicts their pods.
-pub(super) async fn drain(client: &Client, mark: &Mark, requests: &[NodeDrain]) -> Result<Drain, CallError> {
+pub async fn drain(client: &Client, mark: &Mark, requests: &[NodeDrain]) -> Result<Drain, CallError> {
     // All are cordoned first, so that no pod moves to another node of the batch.
     let cordons: Vec<_> = requests.iter().map(|request| cordon::cordon(client, mark, request)).collect();
     stream::iter(cordons).buffered(CONCURRENCY).try_collect::<()>().await?;

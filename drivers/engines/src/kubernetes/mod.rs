@@ -27,7 +27,7 @@ pub(crate) mod apply;
 pub mod client;
 pub mod connector;
 mod cordon;
-mod drain;
+pub mod drain;
 mod engine;
 pub mod error;
 pub mod etcd;

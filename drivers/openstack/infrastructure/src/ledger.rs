@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::{role::Kind, spec::Spec};
 use crate::{role::Role, spec::NodeId};
 
 const MAX_DEFINITE_FAILURES: u32 = 3;
@@ -166,6 +167,26 @@ impl Ledger {
     pub fn restore(entries: Vec<Entry>, failures: BTreeMap<Role, Failure>, next_serial: u64) -> Self {
         let live = entries.iter().filter(|entry| entry.state.is_live()).map(|entry| (entry.role.clone(), entry.serial)).collect();
         Self { entries: entries.into_iter().map(|entry| (entry.serial, entry)).collect(), live, failures, next_serial }
+    }
+
+    /// Records resources that another tool has created, by the role that each has in `spec`.
+    pub fn of_existing(spec: &Spec, resources: BTreeMap<Role, String>) -> Self {
+        let serials: BTreeMap<Role, u64> = resources.keys().cloned().zip(0..).collect();
+        let entry = |((role, id), serial): ((Role, String), u64)| {
+            let needed = spec.prerequisites(&role).into_iter().filter(|needed| needed.kind() != Kind::ServerGroup);
+            let uses = needed.filter_map(|needed| serials.get(&needed).copied()).collect();
+            match spec.borrowed(&role) {
+                Some(_) => Entry { id: Some(id), ..Entry::new(serial, role, State::Borrowed, 0) },
+                None => Entry { id: Some(id), uses, ..Entry::new(serial, role, State::Ready, 0) },
+            }
+        };
+        Self::restore(resources.into_iter().zip(0..).map(entry).collect(), BTreeMap::new(), serials.len() as u64)
+    }
+
+    /// Returns the ledger without the entries that another tool takes over. Their resources are then never touched again.
+    #[must_use]
+    pub fn without(&self, is_given_away: impl Fn(&Entry) -> bool) -> Self {
+        Self::restore(self.entries().filter(|entry| !is_given_away(entry)).cloned().collect(), self.failures.clone(), self.next_serial)
     }
 
     /// All entries, oldest first.

@@ -143,6 +143,18 @@ impl<'a> Reconciler<'a> {
         Inspection { repairs: results, ..Inspection::of(spec, ledger, &observation, now_ms) }
     }
 
+    /// Describes each difference between the cloud and `spec` that a pass would act on or report. It changes nothing.
+    pub async fn differences(&self, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Vec<String> {
+        let observation = self.client.observe(ledger, BTreeMap::new(), false).await;
+        match plan(self.client.cluster, Some(spec), ledger, &observation, now_ms) {
+            Ok(Plan { report, .. }) if !report.problems.is_empty() => report.problems.iter().map(ToString::to_string).collect(),
+            Ok(Plan { report, .. }) => {
+                report.pending.iter().map(|role| format!("the {role} is missing, busy or in need of repair")).collect()
+            }
+            Err(error) => vec![error.to_string()],
+        }
+    }
+
     /// Reads the cloud anew, and asks the gate whether masters may be given up.
     ///
     /// # Errors

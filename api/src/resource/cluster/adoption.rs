@@ -1,0 +1,131 @@
+//! `/v1/jeroboam/adoptions/{cluster}`: the stage of a cluster that Magnum has created. `jeroboam adopt` calls it.
+
+use std::collections::BTreeMap;
+
+use model::{
+    Actor, Class, Command, Scope, View,
+    cluster::{Cluster, adoption::Stage, query, resync::Findings},
+    command::AdoptionMove,
+    id::{ClusterId, OperationId},
+    ledger, nodegroup, ownership,
+    peer::{ObserveClusterRequest, method},
+};
+use prost::Message as _;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::driver;
+use crate::{
+    error::Error,
+    rest::{
+        call::{Call, ident, require_one},
+        decode::Fields,
+        reply::Reply,
+    },
+};
+
+/// The origin and the stage of an adopted cluster.
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+pub(crate) struct Origin {
+    /// `held`, `managed`, `committing`, `committed`, `deletable`, `returning` or `returned`.
+    stage: &'static str,
+    /// The driver of Magnum that has created the cluster.
+    source: String,
+}
+
+impl Origin {
+    pub(super) fn of(cluster: &Cluster) -> Option<Self> {
+        cluster.adoption.as_ref().map(|adoption| Self { stage: adoption.stage().word(), source: adoption.source.clone() })
+    }
+}
+
+/// An adopted cluster, with the records that handing it back needs.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct AdoptionResponse {
+    uuid: String,
+    name: String,
+    /// Magnum's `stack_id`.
+    stack_id: String,
+    #[serde(flatten)]
+    origin: Origin,
+    status: &'static str,
+    status_reason: Option<String>,
+    /// The sizes of the node groups, by their names.
+    node_counts: BTreeMap<String, u32>,
+    /// The IDs of the servers in its records.
+    servers: Vec<String>,
+}
+
+impl AdoptionResponse {
+    pub(super) fn of(call: &Call<'_>, view: &dyn View, id: ClusterId) -> Result<Self, Error> {
+        let missing = || Error::missing(format!("cluster {id} could not be found"));
+        let cluster = query::by_id(view, id)?.ok_or_else(missing)?;
+        let not_adopted = || Error::class(Class::Conflict, format!("cluster {id} was not adopted from Magnum"));
+        let (origin, adoption) = Origin::of(&cluster).zip(cluster.adoption.as_ref()).ok_or_else(not_adopted)?;
+        let inventory =
+            driver::capabilities(call, &cluster.driver).map(|driver| Ok::<_, Error>(driver.inventory(&ledger::rows(view, id, "")?)));
+        let resources = inventory.transpose()?.transpose().map_err(Error::internal)?.unwrap_or_default().resources;
+        Ok(Self {
+            uuid: id.to_string(),
+            name: cluster.wanted.name.clone(),
+            stack_id: adoption.backend_name.clone(),
+            origin,
+            status: cluster.status().word(),
+            status_reason: cluster.status_reason.clone(),
+            node_counts: nodegroup::query::of_cluster(view, id)?.into_iter().map(|group| (group.name, group.node_count)).collect(),
+            servers: resources.into_iter().filter(|resource| resource.kind == "server").filter_map(|resource| resource.id).collect(),
+        })
+    }
+}
+
+fn find(call: &Call<'_>, view: &dyn View) -> Result<Cluster, Error> {
+    require_one(query::find(view, ident(call.param(0)), Scope::All)?, "cluster", call.param(0))
+}
+
+/// `GET /v1/jeroboam/adoptions/{cluster}`
+pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, Error> {
+    call.allow("jeroboam:admin")?;
+    let view = call.read_newest().await?.view;
+    Reply::json(&AdoptionResponse::of(call, &*view, find(call, &*view)?.id)?)
+}
+
+fn read(fields: &mut Fields) -> Stage {
+    let (is_given, word) = (fields.has("stage"), fields.choice("stage", &Stage::ALL.map(Stage::word)));
+    let word = fields.mandatory("stage", word, is_given);
+    Stage::ALL.into_iter().find(|stage| stage.word() == word).unwrap_or(Stage::Held)
+}
+
+/// Declares the request body for the OpenAPI document.
+pub(crate) fn declare_fields(fields: &mut Fields) {
+    read(fields);
+}
+
+/// `POST /v1/jeroboam/adoptions/{cluster}`
+pub(crate) async fn advance(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, Error> {
+    call.allow("jeroboam:admin")?;
+    let mut fields = call.fields()?;
+    let stage = read(&mut fields);
+    fields.finish()?;
+    let view = call.read_newest().await?.view;
+    let cluster = find(call, &*view)?;
+    let (before, owner) =
+        (AdoptionResponse::of(call, &*view, cluster.id)?, ownership::query::of(&*view, cluster.id)?.and_then(|row| row.owner()));
+    drop(view);
+    if before.origin.stage == Stage::Held.word() && matches!(stage, Stage::Managed | Stage::Deletable) {
+        let (owner, request) =
+            (owner.ok_or_else(|| Error::busy("the cluster has no owner yet"))?, ObserveClusterRequest { cluster: cluster.id });
+        let response = call.app.handle.call(owner, method::SURVEY, request.encode_to_vec().into(), call.deadline).await?;
+        let Findings { notes, .. } = Findings::decode(response).map_err(Error::internal)?;
+        if !notes.is_empty() {
+            return Err(Error::class(Class::Conflict, format!("the members see the cloud differently: {:.2000}", notes.join("; "))));
+        }
+    }
+    let command = AdoptionMove { id: cluster.id, stage: stage.into(), operation: OperationId::new(call.uuid()) };
+    let applied = call.write_as(Actor { all_projects: true, ..call.actor() }, Command::AdoptionMove(command)).await?;
+    // The records of a returned cluster may be gone already.
+    let response = AdoptionResponse::of(call, &*call.read_after(applied.index).await?.view, cluster.id);
+    Reply::json(
+        &response.unwrap_or(AdoptionResponse { origin: Origin { stage: stage.word(), source: before.origin.source.clone() }, ..before }),
+    )
+}

@@ -1,0 +1,183 @@
+//! `POST /v1/jeroboam/import/cluster`: holds a running cluster of Magnum, with its original UUID, owner and CA.
+//!
+//! Unlike the other imports it replaces the records of a cluster that is still held, because Magnum may have changed that since.
+
+use certificates::CertificateAuthority;
+use model::{
+    Actor, Command, View,
+    cluster::{Cluster, ClusterSpec, Observed, Status, adoption::Adoption, resolved::ResolvedIds},
+    cluster_secrets::{self, PROVISIONER, Purpose},
+    command::ClusterAdopt,
+    nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup},
+    plan::Records,
+    template,
+};
+use secrets::Secret;
+use uuid::Uuid;
+
+use super::{adoption::AdoptionResponse, common, driver};
+use crate::{
+    encrypt,
+    error::Error,
+    resource::{
+        import::{self, Timestamps},
+        nodegroup::node_metadata,
+    },
+    rest::{call::Call, decode::Fields, dry_run, reply::Reply},
+};
+
+/// The only driver that adopts clusters.
+const DRIVER: &str = "openstack";
+const COE: &str = "kubernetes";
+const GROUPS_MAX: usize = 1000;
+const PEM_MAX: usize = 64 << 10;
+const DESCRIPTION_MAX: usize = 900 << 10;
+
+struct Request {
+    cluster: Cluster,
+    groups: Vec<NodeGroup>,
+    ca: [String; 2],
+    description: String,
+}
+
+fn uuid(fields: &mut Fields, key: &str) -> Uuid {
+    let text = fields.required(key);
+    if !text.is_empty() && Uuid::try_parse(&text).is_err() {
+        fields.add_error(format!("{key} must be a UUID"));
+    }
+    Uuid::try_parse(&text).unwrap_or_default()
+}
+
+fn count(fields: &mut Fields, key: &str) -> Option<u32> {
+    fields.integer(key, 0, common::NODES_MAX).some()
+}
+
+fn read_group(fields: &mut Fields) -> NodeGroup {
+    let (name, Timestamps { created_ms, updated_ms }) = (fields.required("name"), Timestamps::read(fields));
+    let node_taints = node_metadata::taints(fields.take("node_taints")).unwrap_or_else(|_| {
+        fields.add_error("node_taints must be a list of valid taints");
+        Vec::new()
+    });
+    let node_count = count(fields, "node_count").unwrap_or_default();
+    NodeGroup {
+        id: uuid(fields, "uuid").into(),
+        is_default: [DEFAULT_MASTER, DEFAULT_WORKER].contains(&name.as_str()),
+        name,
+        role: fields.required("role"),
+        node_count,
+        // The autoscaler bypasses Magnum, so a size can be outside its bounds.
+        min_node_count: count(fields, "min_node_count").unwrap_or_default().min(node_count),
+        max_node_count: count(fields, "max_node_count").map(|max| if max == 0 { 0 } else { max.max(node_count) }),
+        flavor_id: fields.optional_text("flavor_id"),
+        image_id: fields.optional_text("image_id"),
+        resolved_flavor: fields.optional_text("resolved_flavor"),
+        resolved_image: fields.optional_text("resolved_image"),
+        docker_volume_size: count(fields, "docker_volume_size"),
+        labels: fields.dictionary("labels").or(Default::default()),
+        node_labels: fields.dictionary("node_labels").or(Default::default()),
+        node_taints,
+        created_ms,
+        updated_ms,
+        ..NodeGroup::default()
+    }
+}
+
+fn read_spec(fields: &mut Fields) -> ClusterSpec {
+    ClusterSpec {
+        name: fields.required("name"),
+        keypair: fields.optional_text("keypair"),
+        docker_volume_size: count(fields, "docker_volume_size"),
+        labels: fields.dictionary("labels").or(Default::default()),
+        flavor_id: fields.optional_text("flavor_id"),
+        master_flavor_id: fields.optional_text("master_flavor_id"),
+        create_timeout: fields.integer("create_timeout", 0, common::MINUTES_MAX).some(),
+        discovery_url: fields.optional_text("discovery_url"),
+        fixed_network: fields.optional_text("fixed_network"),
+        fixed_subnet: fields.optional_text("fixed_subnet"),
+        floating_ip_enabled: fields.boolean("floating_ip_enabled").or(false),
+        master_lb_enabled: fields.boolean("master_lb_enabled").or(false),
+        // With these versions at 0, it gets none of the stricter defaults of new clusters.
+        ..ClusterSpec::default()
+    }
+}
+
+fn read(fields: &mut Fields) -> Request {
+    let Timestamps { created_ms, updated_ms } = Timestamps::read(fields);
+    let adoption = Adoption {
+        source: fields.required("source"),
+        backend_name: fields.required("stack_id"),
+        implied_labels: fields.dictionary("implied_labels").or(Default::default()),
+        has_balancer: fields.boolean("has_balancer").or(false),
+        ..Adoption::default()
+    };
+    let status = if fields.required("status") == Status::CreateComplete.word() { Status::CreateComplete } else { Status::UpdateComplete };
+    let cluster = Cluster {
+        id: uuid(fields, "uuid").into(),
+        project_id: fields.required("project_id"),
+        user_id: fields.optional_text("user_id").unwrap_or_default(),
+        template_id: uuid(fields, "cluster_template_id").into(),
+        coe: COE.to_owned(),
+        driver: DRIVER.to_owned(),
+        wanted: read_spec(fields),
+        status: status.into(),
+        created_ms,
+        updated_ms,
+        adoption: Some(Box::new(adoption)),
+        ..Cluster::default()
+    };
+    let mut groups = fields.objects("nodegroups", GROUPS_MAX, read_group).or(Vec::new());
+    // The names of later nodes need a number before apply has assigned one. Any later group gets a higher one.
+    groups.iter_mut().filter(|group| !group.is_default).zip(1..).for_each(|(group, serial)| group.former_serial = Some(serial));
+    let ca = ["ca_certificate", "ca_key"].map(|key| fields.required_within(key, PEM_MAX));
+    Request { cluster, groups, ca, description: fields.required_within("description", DESCRIPTION_MAX) }
+}
+
+/// Declares the request body for the OpenAPI document.
+pub(crate) fn declare_fields(fields: &mut Fields) {
+    read(fields);
+}
+
+/// Handles the request.
+pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, Error> {
+    import::allow(call, "cluster:create")?;
+    let mut fields = call.fields()?;
+    let request = read(&mut fields);
+    fields.finish()?;
+    let (reading, id) = (call.read_newest().await?, request.cluster.id);
+    let command = Command::ClusterAdopt(Box::new(compose(call, &*reading.view, request)?));
+    if call.options.dry_run {
+        let (_, state) = dry_run::preview(call, &*reading.view, &reading, command)?;
+        return dry_run::reply(&AdoptionResponse::of(call, &state, id)?);
+    }
+    drop(reading);
+    let applied = call.write_as(Actor { all_projects: true, ..call.actor() }, command).await?;
+    Reply::json(&AdoptionResponse::of(call, &*call.read_after(applied.index).await?.view, id)?)
+}
+
+fn compose(call: &Call<'_>, view: &dyn View, Request { mut cluster, groups, ca, description }: Request) -> Result<ClusterAdopt, Error> {
+    let missing = || Error::invalid(format!("the template {} does not exist; run `jeroboam import magnum` first", cluster.template_id));
+    let template = template::query::by_id(view, cluster.template_id)?.ok_or_else(missing)?.spec;
+    if template.coe != COE || template.tls_disabled {
+        return Err(Error::invalid("only Kubernetes clusters with TLS can be adopted"));
+    }
+    let unusable = || Error::invalid(format!("an adoption needs the driver {DRIVER}, which is not enabled on any member"));
+    let driver = driver::usable(view, &call.app.settings)?.find(|driver| driver.name() == DRIVER).ok_or_else(unusable)?;
+    let group = |name: &str| groups.iter().find(|group| group.name == name).cloned().unwrap_or_default();
+    let (masters, workers) = (group(DEFAULT_MASTER), group(DEFAULT_WORKER));
+    let (image, master_flavor, flavor) = (masters.resolved_image, masters.resolved_flavor, workers.resolved_flavor);
+    cluster.resolved = image.is_some().then(|| Box::new(ResolvedIds { image, flavor, master_flavor, ..ResolvedIds::default() }));
+    let adopted =
+        driver.adopt(Records { cluster: &cluster, template: &template, groups: &groups }, &description).map_err(Error::invalid)?;
+    let backend_id = cluster.adoption.as_ref().map(|adoption| adoption.backend_name.clone());
+    cluster.observed = Some(Observed { backend_id, api_address: Some(adopted.api_address), ..Observed::default() });
+
+    let [certificate, key] = ca;
+    CertificateAuthority::from_pem(&certificate, &key).map_err(|error| Error::invalid(format!("the CA cannot be used: {error}")))?;
+    // The other two CAs are new. As in every cluster of this driver, the real ones sign nothing for tenants.
+    let (data_key, mut secrets) = encrypt::keyed_authorities(call, view, cluster.id, COE)?;
+    let key = encrypt::encrypt(&data_key, &Purpose::Cluster.field(), &Secret::from(key))?;
+    secrets.authorities.retain(|authority| authority.purpose() != Purpose::Cluster);
+    secrets.authorities.insert(0, cluster_secrets::CertificateAuthority { purpose: Purpose::Cluster.into(), certificate, key });
+    let provisioner = encrypt::encrypt(&data_key, PROVISIONER, &Secret::new(adopted.secret))?;
+    Ok(ClusterAdopt { cluster, groups, secrets, provisioner, rows: adopted.rows })
+}

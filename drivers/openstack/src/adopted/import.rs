@@ -1,0 +1,205 @@
+//! Builds the records of an adopted cluster from its description. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use adoption::description::{self, Description, KeyPair, Secrets, Servers};
+use certificates::CertificateAuthority;
+use drivers_cloud::{addons::Plan, kubeadm::Options, node_labels};
+use drivers_core::{DesiredCluster, Error};
+use infrastructure::{
+    Addresses, Ledger, Role, Stage,
+    spec::{Balancer, Network, Node, NodeId, Tier},
+};
+use model::{driver::Adopted, ledger::LedgerRow, nodegroup::NodeGroup};
+use serde_json::Value;
+
+use super::{
+    Origin,
+    inherited::{self, ETCD_CERTIFICATE, FRONT_PROXY_CERTIFICATE, Inherited, MASTER_FILES, WORKER_FILES},
+};
+use crate::{
+    MAX_NODES,
+    api_server::ApiServer,
+    capabilities, describe, resolve,
+    script::{ACCOUNTS_KEY, ETCD_KEY, FRONT_PROXY_KEY},
+    slots, spec,
+    state::{self, Boot, Config, MASTERS, Machine, Slot, State},
+};
+
+fn invalid(reason: impl std::fmt::Display) -> Error {
+    Error::Refused(format!("the description of the cluster is invalid: {reason}"))
+}
+
+pub(crate) fn records(desired: &DesiredCluster, description: &str) -> Result<Adopted, Error> {
+    // The parser's own message may quote a key.
+    let unreadable =
+        |error: serde_json::Error| invalid(format_args!("it cannot be read at column {}; use this release's command", error.column()));
+    let (mut state, is_stack) = (State::default(), desired.adoption.as_ref().is_some_and(|adoption| adoption.is_stack()));
+    let keys = match serde_json::from_str(description).map_err(unreadable)? {
+        Description::Stack(stack) if is_stack && !stack.ids.is_empty() => {
+            state.head.origin = Some(Origin { cloud_name: desired.id.to_string(), stack: Some(stack), ..Origin::default() });
+            BTreeMap::new()
+        }
+        Description::Servers(servers) if !is_stack => {
+            state = of_servers(desired, &servers)?;
+            keys(&servers.secrets)?
+        }
+        _ => return Err(invalid("it does not fit the source")),
+    };
+    let api_address =
+        describe::provisioned(desired, &state).and_then(|found| found.api_address).ok_or_else(|| invalid("it has no address"))?;
+    let rows = state.encode()?.into_iter().map(|(name, value)| LedgerRow { name, value, ..LedgerRow::default() });
+    Ok(Adopted { rows: rows.collect(), secret: state::encode(&keys)?, api_address })
+}
+
+fn keys(secrets: &Secrets) -> Result<BTreeMap<&'static str, String>, Error> {
+    for KeyPair { certificate, key } in [&secrets.etcd, &secrets.front_proxy] {
+        CertificateAuthority::from_pem(certificate, key).map_err(invalid)?;
+    }
+    Ok(BTreeMap::from([
+        (ETCD_KEY, secrets.etcd.key.clone()),
+        (ETCD_CERTIFICATE, secrets.etcd.certificate.clone()),
+        (FRONT_PROXY_KEY, secrets.front_proxy.key.clone()),
+        (FRONT_PROXY_CERTIFICATE, secrets.front_proxy.certificate.clone()),
+        (ACCOUNTS_KEY, input::pem::private_key(secrets.accounts_key.as_bytes()).map_err(invalid)?.to_string()),
+        (MASTER_FILES, inherited::file_list(&secrets.master_files)?),
+        (WORKER_FILES, inherited::file_list(&secrets.worker_files)?),
+    ]))
+}
+
+fn of_servers(desired: &DesiredCluster, servers: &Servers) -> Result<State, Error> {
+    capabilities::check(desired, model::nodegroup::query::counts(&desired.groups).masters)?;
+    let (mut state, mut config, mut resources) = (State::default(), config(desired, servers)?, shared_resources(servers));
+    let inherited = config.inherited.get_or_insert_default();
+    for group in &desired.groups {
+        let found = servers.groups.get(&group.name).filter(|found| found.nodes.len() == slots::size(group));
+        let (found, prefix) = (found.ok_or_else(|| invalid(format_args!("it lacks the nodes of {}", group.name)))?, slots::prefix(group));
+        if let Some(description::ServerGroup { id, policy }) = &found.server_group {
+            resources.insert(Role::ServerGroup(prefix.clone()), id.clone());
+            inherited.server_groups.insert(prefix.clone(), policy.clone());
+        }
+        inherited.node_labels.insert(group.name.clone(), found.node_labels.clone());
+        state.head.next_index.insert(prefix.clone(), found.nodes.len() as u64);
+        for (node, index) in found.nodes.iter().zip(0..) {
+            let id = NodeId { group: prefix.clone(), index };
+            resources.extend([(Role::Server(id.clone()), node.server.clone()), (Role::Port(id.clone()), node.port.clone())]);
+            state.slots.insert(id.clone(), slot(id, machine(desired, group, found, node)?, node)?);
+        }
+    }
+    let floating = servers.floating_ip.as_ref().map(|_| servers.host.to_string());
+    let (first, has_balancer) = (NodeId { group: MASTERS.to_owned(), index: 0 }, servers.balancer.is_some());
+    let master = state.slots.get_mut(&first).ok_or_else(|| invalid("it has no master"))?;
+    match &servers.balancer {
+        Some(balancer) => state.head.balancer = Addresses { fixed: Some(balancer.address.to_string()), floating, ipv6: None },
+        None => (master.machine.node.floating_ip, master.addresses.floating) = (floating.is_some(), floating),
+    }
+    let role = if has_balancer { Role::BalancerAddress } else { Role::Address(first) };
+    resources.extend(servers.floating_ip.as_ref().map(|address| (role, address.id.clone())));
+    check_distinct(&state, &resources)?;
+    state.head.initialized = true;
+    state.ledger = Ledger::of_existing(&spec::of(&state, &config, desired), resources);
+    let (cloud_name, credential, first_own_serial) = (servers.cloud_name.clone(), servers.credential.clone(), state.ledger.next_serial());
+    (state.head.origin, state.config) = (Some(Origin { cloud_name, credential, first_own_serial, ..Origin::default() }), Some(config));
+    Ok(state)
+}
+
+/// A resource with two roles would be deleted with the first.
+fn check_distinct(state: &State, resources: &BTreeMap<Role, String>) -> Result<(), Error> {
+    let (ids, names) = (BTreeSet::from_iter(resources.values()), BTreeSet::from_iter(state.slots.values().map(Slot::name)));
+    if ids.len() < resources.len() || names.len() < state.slots.len() || ids.iter().any(|id| id.is_empty()) {
+        return Err(invalid("a resource or a name is missing, or occurs twice"));
+    }
+    if names.len() > MAX_NODES as usize { Err(invalid(format_args!("it has more than {MAX_NODES} nodes"))) } else { Ok(()) }
+}
+
+fn shared_resources(servers: &Servers) -> BTreeMap<Role, String> {
+    let always = [
+        (Role::Network, &servers.network),
+        (Role::Subnet, &servers.subnet),
+        (Role::SecurityGroup(Tier::Masters), &servers.master_security_group),
+        (Role::SecurityGroup(Tier::Workers), &servers.worker_security_group),
+    ];
+    let router = servers.own_network.as_ref().map(|own| (Role::Router, &own.router));
+    let balancer = servers.balancer.as_ref().map(|balancer| (Role::Balancer, &balancer.id));
+    always.into_iter().chain(router).chain(balancer).map(|(role, id)| (role, id.clone())).collect()
+}
+
+fn config(desired: &DesiredCluster, servers: &Servers) -> Result<Config, Error> {
+    let (template, floating_ip) = (&desired.template, servers.floating_ip.as_ref());
+    let range = |text: &str| model::network::parse(text).map(|range| range.to_string()).ok_or_else(|| invalid("a range is no CIDR"));
+    let options = Options { pods: range(&servers.pods)?, services: range(&servers.services)?, ..Options::of(desired)? };
+    let (api_server, mut kubeadm) = (ApiServer::of(&desired.spec.labels, &options.api_server)?, servers.kubeadm.clone());
+    // These follow the labels from now on, and must go with them.
+    if let Some(Value::Array(flags)) = kubeadm.cluster.pointer_mut("/apiServer/extraArgs") {
+        flags.retain(|flag| api_server.flags.iter().all(|(own, _)| flag["name"] != *own));
+    }
+    if servers.balancer.is_none() && floating_ip.is_some_and(|address| address.is_borrowed) {
+        return Err(Error::Refused("a floating IP that the user has supplied can only be adopted on a load balancer".to_owned()));
+    }
+    let balancer = |found: &description::Balancer| Balancer {
+        port: servers.port,
+        floating_ip: floating_ip.is_some(),
+        provider: found.provider.clone(),
+        algorithm: if found.provider.as_deref() == Some("ovn") { "SOURCE_IP_PORT" } else { "ROUND_ROBIN" }.to_owned(),
+        monitor: true,
+        allowed_cidrs: Vec::new(),
+        flavor: None,
+        borrowed_address: floating_ip.filter(|address| address.is_borrowed).map(|address| address.id.clone()),
+        is_virtual_ip: false,
+    };
+    Ok(Config {
+        external_network: servers.external_network.clone(),
+        network: match &servers.own_network {
+            Some(own) => Network::Own { cidr: range(&own.cidr)?, nameservers: own.nameservers.clone() },
+            None => Network::Existing { network: servers.network.clone(), subnet: servers.subnet.clone() },
+        },
+        lacks_dhcp: false,
+        dual_stack: None,
+        api_port: servers.port,
+        api_sources: Vec::new(),
+        range_change: None,
+        balancer: servers.balancer.as_ref().map(balancer),
+        public_key: servers.public_key.clone(),
+        volume_zones: Vec::new(),
+        region: String::new(),
+        proxies: [&template.http_proxy, &template.https_proxy, &template.no_proxy].map(|value| value.clone().unwrap_or_default()),
+        options,
+        api_server,
+        // The first operation plans them, because that needs the members' settings.
+        addons: Plan::default(),
+        source: None,
+        needs_trust: false,
+        proven: None,
+        trial: None,
+        inherited: Some(Box::new(Inherited { host: servers.host.to_string(), kubeadm, ..Inherited::default() })),
+    })
+}
+
+/// Nova deletes the volumes of such a node with its server, so it has none here.
+fn machine(
+    desired: &DesiredCluster,
+    group: &NodeGroup,
+    found: &description::NodeGroup,
+    node: &description::Node,
+) -> Result<Machine, Error> {
+    let draft = resolve::draft(&[], desired, group, resolve::image_of(desired, group))?;
+    let (name, zone, tier, flavor) = (node.name.clone(), node.zone.clone(), draft.node.tier, draft.node.flavor.clone());
+    let node = Node { name, zone, tier, flavor, image: found.image.clone(), ..Node::default() };
+    Ok(Machine { node, policy: None, is_inherited: true, ..draft })
+}
+
+fn slot(id: NodeId, machine: Machine, node: &description::Node) -> Result<Slot, Error> {
+    if !node.name.split('.').all(node_labels::is_valid_name) || node.name.is_empty() {
+        return Err(invalid(format_args!("{:.100?} is no name of a Node", node.name)));
+    }
+    Ok(Slot {
+        inherited_name: Some(node.name.clone()),
+        boot: Boot::Up,
+        stage: Stage::Running,
+        running_ms: Some(0),
+        server: Some(node.server.clone()),
+        port: Some(node.port.clone()),
+        addresses: Addresses { fixed: Some(node.address.to_string()), ..Addresses::default() },
+        ..Slot::new(id, machine, String::new())
+    })
+}

@@ -1,0 +1,95 @@
+//! The settings that an adopted cluster's new nodes take from its old driver. Pure.
+
+use std::collections::BTreeMap;
+
+use adoption::description::{File, Kubeadm};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use drivers_core::Error;
+use labels::Flag;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The entries of the provisioner's secret with the files of masters and of workers, as `install_inherited_files` reads them.
+pub(crate) const MASTER_FILES: &str = "inherited.master";
+pub(crate) const WORKER_FILES: &str = "inherited.worker";
+/// The entries with the certificates of two CAs. They cannot be derived from their keys, because Magnum has chosen their subjects.
+pub(crate) const ETCD_CERTIFICATE: &str = "etcd.crt";
+pub(crate) const FRONT_PROXY_CERTIFICATE: &str = "front-proxy.crt";
+
+/// The lists in kubeadm's `ClusterConfiguration` that gain the old items, each with the fields in which two items must differ.
+const LISTS: [(&[&str], &[&str]); 6] = [
+    (&["apiServer", "extraArgs"], &["name"]),
+    (&["apiServer", "extraVolumes"], &["name", "mountPath"]),
+    (&["apiServer", "certSANs"], &[]),
+    (&["controllerManager", "extraArgs"], &["name"]),
+    (&["scheduler", "extraArgs"], &["name"]),
+    (&["etcd", "local", "extraArgs"], &["name"]),
+];
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Inherited {
+    /// The only address of the API that the old masters' certificates share.
+    pub host: String,
+    pub kubeadm: Kubeadm,
+    /// By the name of the node group.
+    pub node_labels: BTreeMap<String, BTreeMap<String, String>>,
+    /// The policies of the server groups, by the prefix of their nodes. One that is empty stays, because Cluster API would need it again.
+    pub server_groups: BTreeMap<String, String>,
+}
+
+impl Inherited {
+    /// Adds the old settings to our `ClusterConfiguration`. Ours win, because they follow the cluster's labels.
+    pub(crate) fn extend_cluster(&self, cluster: &mut Value, has_own_registry: bool) {
+        let old = &self.kubeadm.cluster;
+        let registry = (!has_own_registry).then_some(&["imageRepository"][..]);
+        for path in [&["clusterName"][..], &["networking", "dnsDomain"]].into_iter().chain(registry) {
+            if let Some(text) = read(old, path).as_str() {
+                *place(cluster, path) = text.into();
+            }
+        }
+        for (path, keys) in LISTS {
+            let mut items = read(cluster, path).as_array().cloned().unwrap_or_default();
+            let own = items.clone();
+            let is_new = |item: &&Value| own.iter().all(|own| own != *item && keys.iter().all(|key| own[key] != item[key]));
+            items.extend(read(old, path).as_array().into_iter().flatten().filter(is_new).cloned());
+            if !items.is_empty() {
+                *place(cluster, path) = items.into();
+            }
+        }
+    }
+
+    /// Returns the old flags of the kubelet that `own` lacks, and then those.
+    pub(crate) fn kubelet_flags(&self, own: &[Flag]) -> Vec<Flag> {
+        self.kubeadm.kubelet.iter().filter(|(old, _)| own.iter().all(|(name, _)| name != old)).chain(own).cloned().collect()
+    }
+}
+
+fn read<'a>(document: &'a Value, path: &[&str]) -> &'a Value {
+    path.iter().fold(document, |value, field| &value[field])
+}
+
+/// Our own document has only mappings along these paths.
+fn place<'a>(document: &'a mut Value, path: &[&str]) -> &'a mut Value {
+    path.iter().fold(document, |value, field| &mut value[field])
+}
+
+/// Returns one line for each file.
+pub(super) fn file_list(files: &[File]) -> Result<String, Error> {
+    let line = |File { path, mode, base64 }: &File| {
+        let is_base64 = base64.chars().all(|char| char.is_ascii_alphanumeric() || "+/=".contains(char));
+        match File::is_inherited(path) && *mode <= 0o777 && is_base64 {
+            true => Ok(format!("{mode:o} {path} {base64}\n")),
+            false => Err(Error::Refused(format!("the file {path:.200?} cannot be given to new nodes"))),
+        }
+    };
+    files.iter().map(line).collect()
+}
+
+/// Turns the entries of the provisioner's secret into the file `inherited` of one node. An empty text is not written.
+pub(crate) fn take_files(keys: &mut BTreeMap<String, String>, is_master: bool) -> String {
+    let [masters, workers] = [MASTER_FILES, WORKER_FILES].map(|name| keys.remove(name).unwrap_or_default());
+    let places = [(ETCD_CERTIFICATE, "etcd/ca.crt"), (FRONT_PROXY_CERTIFICATE, "front-proxy-ca.crt")];
+    let line = |(name, path)| Some(format!("644 /etc/kubernetes/pki/{path} {}\n", STANDARD.encode(keys.remove(name)?)));
+    let certificates: String = places.into_iter().filter_map(line).collect();
+    if is_master { masters + &certificates } else { workers }
+}

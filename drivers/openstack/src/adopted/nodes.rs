@@ -1,0 +1,71 @@
+//! The owner's writes to an adopted cluster, in place of Cluster API and of our masters' services.
+
+use drivers_core::{Error, limit};
+use drivers_engines::kubernetes::client::{Payload, with_timeout};
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::{
+    api::Api,
+    state::{Boot, Slot, State},
+    step::Step,
+};
+
+const ROLES: &str = "/apis/rbac.authorization.k8s.io/v1";
+
+impl State {
+    /// Gives new Nodes the labels that the old driver gave their group, and by which workloads may select them. A kubelet may not set
+    /// the role labels itself.
+    async fn label_nodes(&self, api: &Api<'_>, selects: impl Fn(&Slot) -> bool) -> Result<(), Error> {
+        let Some(inherited) = self.config.as_ref().and_then(|config| config.inherited.as_ref()) else { return Ok(()) };
+        for slot in self.slots.values().filter(|slot| slot.boot == Boot::Up && !slot.machine.is_inherited && selects(slot)) {
+            let Some(labels) = inherited.node_labels.get(&slot.machine.group).filter(|labels| !labels.is_empty()) else { continue };
+            let (path, patch) = (format!("/api/v1/nodes/{}", slot.name()), Payload::Merge(json!({"metadata": {"labels": labels}})));
+            let patched = async {
+                api.client
+                    .bytes(Method::PATCH, &path, &patch)
+                    .await
+                    .map(drop)
+                    .or_else(|error| if error.is(404) { Ok(()) } else { Err(error) })
+            };
+            with_timeout(limit::CHANGE, "label a Node", patched).await?;
+        }
+        Ok(())
+    }
+
+    /// Labels the nodes that have booted since their operation has ended, and does the work of `bind_viewers` in `boot/joined-master.sh`.
+    pub(crate) async fn update_adopted(&self, api: &Api<'_>) -> Result<(), Error> {
+        if self.head.origin.is_none() {
+            return Ok(());
+        }
+        self.label_nodes(api, |slot| slot.operation == self.head.operation).await?;
+        let binding = |role: &str| {
+            let role = json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": role});
+            json!({"kind": "ClusterRoleBinding", "subjects": [{"kind": "Group", "name": "jeroboam:viewers"}], "roleRef": role})
+        };
+        let rule = json!({"apiGroups": [""], "resources": ["nodes", "persistentvolumes"], "verbs": ["get", "list", "watch"]});
+        create(api, "clusterroles", "jeroboam:view-nodes", json!({"kind": "ClusterRole", "rules": [rule]})).await?;
+        create(api, "clusterrolebindings", "jeroboam:view-nodes", binding("jeroboam:view-nodes")).await?;
+        create(api, "clusterrolebindings", "jeroboam:view", binding("view")).await
+    }
+}
+
+async fn create(api: &Api<'_>, collection: &str, name: &str, mut object: Value) -> Result<(), Error> {
+    let path = format!("{ROLES}/{collection}/{name}");
+    if api.get(&path).await?.is_some() {
+        return Ok(());
+    }
+    (object["apiVersion"], object["metadata"]) = ("rbac.authorization.k8s.io/v1".into(), json!({"name": name}));
+    api.send(Method::PATCH, &format!("{path}?fieldManager=jeroboam"), &Payload::Apply(object)).await
+}
+
+impl Step<'_> {
+    /// Labels the nodes that the operation has added, before it drains their predecessors.
+    pub(crate) async fn label_new_nodes(&self) -> Result<(), Error> {
+        let is_new = |slot: &Slot| slot.operation == self.state.head.operation;
+        if self.state.head.origin.is_none() || !self.state.slots.values().any(is_new) {
+            return Ok(());
+        }
+        self.state.label_nodes(&self.api().await?, is_new).await
+    }
+}

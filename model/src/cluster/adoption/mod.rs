@@ -1,0 +1,138 @@
+//! Clusters that Magnum has created, and the stages in which they pass to Jeroboam.
+//!
+//! ```text
+//! Held ──► Managed ──► Committing ──► Committed
+//!  │ │        │
+//!  │ └────────┴──► Returning ──► Returned
+//!  └──► Deletable ────┘
+//! ```
+//!
+//! The operator's command stops and starts the old controllers. Apply guarantees its side: a cluster accepts only the operations that its
+//! stage [permits](Stage::permits), and has none when it enters a stage that permits fewer.
+
+pub(crate) mod apply;
+pub(crate) mod guard;
+
+use std::collections::BTreeMap;
+
+use prost::Message;
+
+use crate::{
+    cluster::{Cluster, ClusterSpec},
+    nodegroup::NodeGroup,
+};
+
+/// The [`Adoption::source`] of a cluster that is a stack.
+pub const HEAT: &str = "heat";
+
+/// The origin of an adopted cluster, and the progress of its adoption.
+#[derive(Clone, PartialEq, Message)]
+pub struct Adoption {
+    /// The stage.
+    #[prost(enumeration = "Stage", tag = "1")]
+    pub stage: i32,
+    /// The driver of Magnum that has created it.
+    #[prost(string, tag = "2")]
+    pub source: String,
+    /// Magnum's `stack_id`.
+    #[prost(string, tag = "3")]
+    pub backend_name: String,
+    /// The old driver's defaults. They are not added to the labels that users see, because Terraform would replace the cluster for that.
+    #[prost(btree_map = "string, string", tag = "4")]
+    pub implied_labels: BTreeMap<String, String>,
+    /// Whether its API has a load balancer, whatever its spec says.
+    #[prost(bool, tag = "5")]
+    pub has_balancer: bool,
+}
+
+/// The stage of an adoption.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum Stage {
+    /// The old controllers may be running, so the cluster is only read.
+    Held = 0,
+    /// The old controllers are paused. Only workers change, so that they can take it back.
+    Managed = 1,
+    /// The old controllers have lost it for good.
+    Committed = 2,
+    /// A stack that Magnum has let go. It is read, and can be deleted.
+    Deletable = 3,
+    /// The old controllers are taking it back.
+    Returning = 4,
+    /// Its records are being deleted, together with the workers that were added here.
+    Returned = 5,
+    /// There is no way back, but the old controllers may still have its credentials.
+    Committing = 6,
+}
+
+/// The part of a cluster that a request changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// The number of workers in its groups, or single workers.
+    Workers,
+    /// Its masters, its settings, or the set of its groups.
+    Whole,
+    /// Its existence.
+    Deletion,
+}
+
+impl Stage {
+    /// All stages.
+    pub const ALL: [Self; 7] =
+        [Self::Held, Self::Managed, Self::Committing, Self::Committed, Self::Deletable, Self::Returning, Self::Returned];
+
+    /// Returns the name used in the API.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Held => "held",
+            Self::Managed => "managed",
+            Self::Committing => "committing",
+            Self::Committed => "committed",
+            Self::Deletable => "deletable",
+            Self::Returning => "returning",
+            Self::Returned => "returned",
+        }
+    }
+
+    /// Whether a cluster in this stage accepts such a request.
+    pub fn permits(self, need: Need) -> bool {
+        matches!((self, need), (Self::Committed, _) | (Self::Managed | Self::Committing, Need::Workers) | (Self::Deletable, Need::Deletion))
+    }
+
+    /// Tells a tenant which requests the cluster accepts.
+    pub fn limits(self) -> &'static str {
+        match self {
+            Self::Held => "it is being adopted from Magnum, and cannot be changed until the cloud's operator has taken the next step",
+            Self::Managed | Self::Committing => {
+                "it is being adopted from Magnum; only its workers can be resized until the cloud's operator has committed that"
+            }
+            Self::Committed => "it has been adopted from Magnum",
+            Self::Deletable => "it is a Heat stack of Magnum, which can only be used and deleted; create a new cluster instead",
+            Self::Returning | Self::Returned => "it is being handed back to Magnum",
+        }
+    }
+}
+
+impl Adoption {
+    /// Whether the cluster is a Heat stack.
+    pub fn is_stack(&self) -> bool {
+        self.source == HEAT
+    }
+
+    /// Gives a spec and its groups the meaning that they had for the old driver. Neither driver gave nodes floating IPs.
+    pub fn substitute(&self, spec: &mut ClusterSpec, groups: &mut [NodeGroup]) {
+        (spec.floating_ip_enabled, spec.master_lb_enabled) = (false, self.has_balancer);
+        for labels in groups.iter_mut().map(|group| &mut group.labels).chain([&mut spec.labels]) {
+            for (name, value) in &self.implied_labels {
+                labels.entry(name.clone()).or_insert_with(|| value.clone());
+            }
+        }
+    }
+}
+
+impl Cluster {
+    /// Whether it accepts such a request, as far as an adoption is concerned.
+    pub fn permits(&self, need: Need) -> bool {
+        self.adoption.as_ref().is_none_or(|adoption| adoption.stage().permits(need))
+    }
+}
