@@ -65,6 +65,11 @@ impl DesiredCluster {
         labels::CONTAINER_NETWORK_CIDR.cidr(&self.spec.labels).ok().filter(|_| is_wanted)
     }
 
+    /// Whether Cluster API may have given this name to a node, before the cluster was adopted.
+    pub fn has_inherited_name(&self, node: &str) -> bool {
+        self.adoption.as_ref().and_then(|adoption| node.strip_prefix(&adoption.backend_name)).is_some_and(|rest| rest.starts_with('-'))
+    }
+
     /// Returns the error for an action that the cluster's driver lacks.
     pub fn unsupported(&self, action: &str) -> Error {
         Error::Refused(format!("the driver {:?} cannot {action}", self.driver))

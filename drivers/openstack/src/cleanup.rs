@@ -33,7 +33,8 @@ impl Step<'_> {
             let was_issued = self.state.head.next_index.get(&id.group).is_some_and(|next| id.index < *next);
             was_issued && id.name() == node.name && !self.state.slots.contains_key(&id)
         };
-        id.is_some_and(is_former)
+        let was_inherited = self.desired.has_inherited_name(&node.name) && self.state.slots.values().all(|slot| slot.name() != node.name);
+        id.is_some_and(is_former) || was_inherited
     }
 
     /// Goes on with a restore whose operation has ended after it had given up the masters.

@@ -86,11 +86,8 @@ def shown(row: Row) -> Row:
 
 def certificate_store() -> tuple[Any, Any]:
     """Returns the configured store, and an administrator's context. Loading them takes seconds, so only their users do."""
-    from magnum import objects
     from magnum.common import cert_manager, context
 
-    if hasattr(objects, "register_all"):
-        objects.register_all()
     return cert_manager.get_backend().CertManager, context.make_admin_context(all_tenants=True)
 
 

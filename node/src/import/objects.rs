@@ -100,7 +100,7 @@ fn remaining(cluster: &Object, drivers: &BTreeMap<String, String>) -> Cluster {
     } else if stack.is_empty() {
         "Magnum has recorded no stack for it".to_owned()
     } else {
-        format!("only {driver} can change its stack {stack}, and Magnum does not export its CA keys")
+        format!("{driver} manages its stack {stack}; see `jeroboam adopt`")
     };
     Cluster { uuid, name, project_id, status, cluster_template_id, reason }
 }

@@ -106,7 +106,7 @@ impl NodeChange<'_> {
         self.until_done(|| snapshots.restore(mark, desired, snapshot)).await?;
         let (listed, report) = (self.list().await?, self.await_report().await?);
         let masters: Vec<ObservedNode> = listed.iter().filter(|node| node.master).cloned().collect();
-        self.settle(&listed, &survey::without_server(&listed, &report), &masters).await?;
+        self.settle(&listed, &survey::without_server(self.desired, &listed, &report), &masters).await?;
         self.until_done(|| snapshots.finish_restore(mark, desired)).await?;
         self.provisioner.require_nodes(desired)?.publish_settings(desired).await
     }

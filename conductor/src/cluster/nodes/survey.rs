@@ -72,8 +72,8 @@ pub(super) fn successors(listed: &[ObservedNode], batch: &[Machine], waiting: &[
 }
 
 /// Returns the engine's nodes that are named like the provisioner's, which does not list them. A restored state still shows them as ready.
-pub(super) fn without_server(listed: &[ObservedNode], report: &NodeReport) -> Vec<Machine> {
-    let is_ours = |name: &str| ["master-", "minion-"].iter().any(|prefix| name.starts_with(prefix));
+pub(super) fn without_server(desired: &DesiredCluster, listed: &[ObservedNode], report: &NodeReport) -> Vec<Machine> {
+    let is_ours = |name: &str| ["master-", "minion-"].iter().any(|prefix| name.starts_with(prefix)) || desired.has_inherited_name(name);
     let gone = report.nodes.iter().filter(|known| is_ours(&known.name) && listed.iter().all(|node| node.name != known.name));
     gone.map(|known| Machine { name: known.name.clone(), ..Machine::default() }).collect()
 }

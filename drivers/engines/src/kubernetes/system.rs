@@ -38,7 +38,9 @@ impl ControlPlane {
 
     /// A missing pod counts too, unless there is none at all: the API has responded, so then only the mirror pods are missing.
     pub(super) fn has_failed(&self, program: &str, node: &str) -> bool {
-        node.starts_with("master-") && !self.0.is_empty() && self.0.get(&format!("{program}-{node}")) != Some(&true)
+        // An adopted master has a name of Cluster API, and is known by its other pods.
+        let is_master = node.starts_with("master-") || PROGRAMS.iter().any(|other| self.0.contains_key(&format!("{other}-{node}")));
+        is_master && !self.0.is_empty() && self.0.get(&format!("{program}-{node}")) != Some(&true)
     }
 }
 
