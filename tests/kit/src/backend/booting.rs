@@ -154,7 +154,8 @@ impl BootingCloud {
     }
 }
 
-fn join_token(server: &Value) -> Option<String> {
+/// Returns the token in the user data of a server of the driver `openstack`.
+pub fn join_token(server: &Value) -> Option<String> {
     let user_data = STANDARD.decode(server["user_data"].as_str()?).ok()?;
     let document: Value = serde_json::from_slice(user_data.strip_prefix(b"#cloud-config")?).ok()?;
     let file = document["write_files"].as_array()?.iter().find(|file| file["path"] == "/etc/jeroboam/join.token")?;

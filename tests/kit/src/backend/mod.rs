@@ -27,6 +27,7 @@ pub mod events;
 pub mod journal;
 pub mod kubernetes;
 pub mod listener;
+pub mod magnum;
 pub mod marathon;
 mod masters;
 mod program;
@@ -41,7 +42,7 @@ mod tls;
 mod virtual_hosts;
 pub mod world;
 
-pub use booting::BootingCloud;
+pub use booting::{BootingCloud, join_token};
 pub use caller::Caller;
 pub use events::Event;
 pub use journal::{Call, Journal, Outcome};

@@ -41,6 +41,12 @@ impl Cloud {
         self.stacks.values_mut().filter(|stack| !stack.gone())
     }
 
+    /// Adds a stack without tags, as Magnum would, and returns its ID.
+    pub fn add_foreign_stack(&mut self, name: &str) -> String {
+        let (response, _) = self.create_stack(&json!({"stack_name": name, "template": "heat_template_version: queens"}));
+        text(&response.body["stack"], "id").to_owned()
+    }
+
     /// Returns the number of stacks ever created for a cluster.
     pub fn ever(&self, cluster: &str) -> usize {
         self.stacks.values().filter(|stack| stack.cluster() == cluster).count()

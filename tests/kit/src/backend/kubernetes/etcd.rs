@@ -22,9 +22,14 @@ const CLIENT_PORT: u16 = 2379;
 
 /// Issues a member's certificate from the key of etcd's CA. `expires` is a Unix time. Clients need no certificate.
 pub fn tls(ca_key: &str, expires: Option<Duration>) -> Result<Tls, Error> {
+    tls_of("etcd-ca", ca_key, expires)
+}
+
+/// The same for a CA with another name than the product's.
+pub fn tls_of(ca_name: &str, ca_key: &str, expires: Option<Duration>) -> Result<Tls, Error> {
     let issue = || {
         let (mut authority, key) = (CertificateParams::default(), KeyPair::generate()?);
-        authority.distinguished_name.push(DnType::CommonName, "etcd-ca");
+        authority.distinguished_name.push(DnType::CommonName, ca_name);
         let mut subject = CertificateParams::new(["localhost".to_owned()])?;
         if let Some(expires) = expires {
             subject.not_after = rcgen::date_time_ymd(1970, 1, 1) + expires;

@@ -13,6 +13,10 @@ pub(super) struct Resource {
     pub(super) plural: &'static str,
 }
 
+const ADDONS: &str = "addons.stackhpc.com/v1alpha1";
+const BOOTSTRAP: &str = "bootstrap.cluster.x-k8s.io/v1beta1";
+const CLUSTER_API: &str = "cluster.x-k8s.io/v1beta1";
+const INFRASTRUCTURE: &str = "infrastructure.cluster.x-k8s.io/v1beta1";
 const ADMISSION: &str = "admissionregistration.k8s.io/v1";
 
 /// The types that the product uses.
@@ -33,7 +37,35 @@ const RESOURCES: &[Resource] = &[
     Resource { api_version: "networking.k8s.io/v1", kind: "NetworkPolicy", plural: "networkpolicies" },
     Resource { api_version: "policy/v1", kind: "PodDisruptionBudget", plural: "poddisruptionbudgets" },
     Resource { api_version: "rbac.authorization.k8s.io/v1", kind: "ClusterRoleBinding", plural: "clusterrolebindings" },
+    Resource { api_version: "rbac.authorization.k8s.io/v1", kind: "ClusterRole", plural: "clusterroles" },
+    Resource { api_version: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition", plural: "customresourcedefinitions" },
+    Resource { api_version: ADDONS, kind: "HelmRelease", plural: "helmreleases" },
+    Resource { api_version: ADDONS, kind: "Manifests", plural: "manifests" },
+    Resource { api_version: BOOTSTRAP, kind: "KubeadmConfig", plural: "kubeadmconfigs" },
+    Resource { api_version: BOOTSTRAP, kind: "KubeadmConfigTemplate", plural: "kubeadmconfigtemplates" },
+    Resource { api_version: CLUSTER_API, kind: "Cluster", plural: "clusters" },
+    Resource { api_version: CLUSTER_API, kind: "Machine", plural: "machines" },
+    Resource { api_version: CLUSTER_API, kind: "MachineDeployment", plural: "machinedeployments" },
+    Resource { api_version: "controlplane.cluster.x-k8s.io/v1beta1", kind: "KubeadmControlPlane", plural: "kubeadmcontrolplanes" },
+    Resource { api_version: INFRASTRUCTURE, kind: "OpenStackCluster", plural: "openstackclusters" },
+    Resource { api_version: INFRASTRUCTURE, kind: "OpenStackMachine", plural: "openstackmachines" },
+    Resource { api_version: INFRASTRUCTURE, kind: "OpenStackMachineTemplate", plural: "openstackmachinetemplates" },
 ];
+
+impl Resource {
+    /// Whether a definition adds it to a management cluster. The items of its lists keep their kind.
+    pub(super) fn is_custom(&self) -> bool {
+        self.api_version == ADDONS || self.api_version.contains("cluster.x-k8s.io")
+    }
+}
+
+/// Returns the path of an object, from its kind, its namespace and its name.
+pub fn path_of(object: &Value) -> Option<String> {
+    let Resource { api_version, plural, .. } = RESOURCES.iter().find(|resource| object["kind"] == resource.kind)?;
+    let root = if api_version.contains('/') { "apis" } else { "api" };
+    let namespace = object["metadata"]["namespace"].as_str().map(|name| format!("namespaces/{name}/")).unwrap_or_default();
+    Some(format!("/{root}/{api_version}/{namespace}{plural}/{}", object["metadata"]["name"].as_str()?))
+}
 
 /// An object or, without a name, a collection. The parts that a path lacks are empty.
 #[derive(Clone, Debug)]

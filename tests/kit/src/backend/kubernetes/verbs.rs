@@ -13,6 +13,7 @@ use crate::backend::{
 };
 
 const ETCD_FAILED: &str = "[-]etcd failed: reason withheld\nreadyz check failed\n";
+const DELETED_AT: &str = "2026-01-01T00:00:00Z";
 const MODIFIED: &str = "the object has been modified; please apply your changes to the latest version and try again";
 
 /// A response and its effect, or an error response.
@@ -58,7 +59,7 @@ impl Kubernetes {
         let start = request.parameter("continue").unwrap_or_default();
         let mut selected = self.collection(target).filter(|(key, object)| **key >= start && request.selects(object));
         let mut items: Vec<Value> = selected.by_ref().take(limit).map(|(_, object)| object.clone()).collect();
-        items.iter_mut().for_each(|item| merge(item, &json!({"apiVersion": null, "kind": null})));
+        items.iter_mut().filter(|_| !target.resource.is_custom()).for_each(|item| merge(item, &json!({"apiVersion": null, "kind": null})));
         let mut metadata = json!({"resourceVersion": self.version().to_string()});
         merge(&mut metadata, &json!({"continue": selected.next().map(|(key, _)| key)}));
         json!({"apiVersion": target.resource.api_version, "kind": format!("{}List", target.resource.kind), "metadata": metadata, "items": items})
@@ -94,7 +95,12 @@ impl Kubernetes {
             Err(_) if is_apply => json!({}),
             found => found?,
         };
+        let is_finalizing = has_finalizers(&object) && object["metadata"]["deletionTimestamp"].is_string();
         (if is_apply { apply } else { update })(&mut object, &request.body, &manager);
+        if is_finalizing && !has_finalizers(&object) {
+            self.remove(&request.path);
+            return Ok(done(200, object, Outcome::Removed, target.key()));
+        }
         self.save(target, object)
     }
 
@@ -132,7 +138,12 @@ impl Kubernetes {
     }
 
     fn delete(&mut self, target: &Target, request: &KubernetesRequest) -> Executed {
-        check_preconditions(target, &request.body, &self.existing(target)?)?;
+        let mut object = self.existing(target)?;
+        check_preconditions(target, &request.body, &object)?;
+        if has_finalizers(&object) {
+            merge(&mut object, &json!({"metadata": {"deletionTimestamp": DELETED_AT}}));
+            return Ok(done(200, self.store(target, object), Outcome::Changed, target.key()));
+        }
         self.remove(&request.path);
         Ok(done(200, success(200), Outcome::Removed, target.key()))
     }
@@ -149,7 +160,7 @@ impl Kubernetes {
             return Err(response);
         }
         check_preconditions(target, &request.body["deleteOptions"], &pod)?;
-        merge(&mut pod, &json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}));
+        merge(&mut pod, &json!({"metadata": {"deletionTimestamp": DELETED_AT}}));
         self.store(target, pod);
         Ok(done(201, success(201), Outcome::Changed, target.key()))
     }
@@ -168,6 +179,10 @@ impl Kubernetes {
                 .then(|| format!("The disruption budget {name} needs {needed} healthy pods and has {healthy} currently"))
         })
     }
+}
+
+fn has_finalizers(object: &Value) -> bool {
+    object["metadata"]["finalizers"][0].is_string()
 }
 
 fn validate(target: &Target, object: &Value) -> Result<(), Answer> {
