@@ -4,6 +4,7 @@
 mod actions;
 mod admin;
 mod admission;
+mod adoption;
 mod autoscaler;
 mod bad_input;
 mod certificates;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use model::{
     Actor, Command, MemberId,
-    cluster::{Observed, obstacle::Obstacle},
+    cluster::{Observed, obstacle::Obstacle, resync::Findings},
     command::{Assign, Assignment, ContainerObservation, Observation, OperationEnd, SnapshotCreate, StepBegin, WorkloadObservation},
     container::{self, ContainerStatus},
     operation::{self, Failure, Kind, Operation, State, Subject},
@@ -166,6 +166,13 @@ impl CallHandler for Owner {
                 let retired = groups.into_iter().filter(|group| group.name == "retired");
                 let obstacle = |name| Obstacle { reason: "its flavor is gone".to_owned(), group: Some(name), ..Obstacle::default() };
                 Ok(Obstacles { obstacles: retired.map(|group| obstacle(group.name)).collect() }.encode_to_vec().into())
+            }
+            // A cluster named `drifted` differs from its records.
+            method::SURVEY => {
+                let view = self.handle.read(Consistency::Stale, soon()).await.unwrap().view;
+                let cluster = model::cluster::query::by_id(&*view, ObserveClusterRequest::decode(body).unwrap().cluster).unwrap().unwrap();
+                let notes = Vec::from_iter((cluster.wanted.name == "drifted").then(|| "the router is missing".to_owned()));
+                Ok(Findings { notes, ..Findings::default() }.encode_to_vec().into())
             }
             method::STATUS => {
                 StatusRequest::decode(body).map_err(|error| Refused::new(error.to_string()))?;

@@ -690,6 +690,19 @@ pub(super) const ROWS: &[Row] = &[
         ],
     ),
     held(
+        "J-ADOPT-01",
+        &[("POST", "/v1/jeroboam/import/cluster")],
+        &[
+            "adoption::a_held_cluster_keeps_its_identity_and_its_ca",
+            "adoption::invalid_clusters_are_refused_with_the_reason_and_without_their_keys",
+        ],
+    ),
+    held(
+        "J-ADOPT-02",
+        &[("GET", "/v1/jeroboam/adoptions/{cluster}"), ("POST", "/v1/jeroboam/adoptions/{cluster}")],
+        &["adoption::only_administrators_adopt", "adoption::each_stage_permits_its_own_requests"],
+    ),
+    held(
         "J-EVENT-02",
         &[("GET", "/v1/jeroboam/events"), ("GET", "/v1/jeroboam/audit")],
         &["admin::admins_see_raft_group_status", "events::audit_records_stream_to_admins_with_stable_ids"],
