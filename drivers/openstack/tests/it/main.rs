@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod access;
+mod adopted_stack;
 mod changes;
 mod clouds;
 mod encryption;
