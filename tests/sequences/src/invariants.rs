@@ -26,6 +26,7 @@ impl Run {
         let is_sound = self.is_idle() && !self.has_failed && site.nodes_work() && Some(site.nodes().count() as u64) == self.shown_size();
         let has_balancer = action.changes_only_workers() || site.balancer_is_sound();
         is_sound
+            && site.is_controlled()
             && has_balancer
             && !matches!(action, Action::UpgradeToBroken | Action::BrokenOptions)
             && site.faults.iter().all(is_irrelevant)
@@ -78,9 +79,12 @@ impl Run {
         let template = self.member.get(&format!("/v1/clustertemplates/{}", text(&self.cluster["cluster_template_id"]))).await?;
         let (site, cluster) = (self.site.lock(), &self.cluster);
         let is_complete = text(&cluster["status"]).ends_with("COMPLETE") && !self.summary().contains("[warning.nodes");
+        // Cluster API changes the workers of a cluster that it is taking back.
+        let is_complete = is_complete && !site.is_returning();
         // The cloud is read once an hour.
-        let has_read_cloud =
-            after == Action::HourPasses && !site.faults.iter().any(|fault| (Action::NovaDown..=Action::OctaviaDown).contains(fault));
+        let has_read_cloud = after == Action::HourPasses
+            && site.is_controlled()
+            && !site.faults.iter().any(|fault| (Action::NovaDown..=Action::OctaviaDown).contains(fault));
         let shares_host = site.masters().map(|master| &master.host).collect::<BTreeSet<_>>().len() < site.masters().count();
         let label = |name: &str| text(&cluster["labels"][name]);
         let zones = ["control_plane_availability_zones", "availability_zones"].map(label).into_iter().find(|list| !list.is_empty());

@@ -2,8 +2,10 @@
 //!
 //! A whole `member` runs in one thread on a simulated clock. A `run` drives it through REST (`requests`), against a `site` with the test
 //! kit's cloud and a model of nodes and etcd. The site judges each call as it arrives, `invariants` the state after each step, and
-//! `remedies` the way back to a healthy cluster. `docs/internals/testing.md` has the rules and the notation.
+//! `remedies` the way back to a healthy cluster. Some sequences start with the `adoption` of a cluster of Magnum.
+//! `docs/internals/testing.md` has the rules and the notation.
 
+mod adoption;
 mod invariants;
 mod member;
 mod remedies;
@@ -20,12 +22,15 @@ use std::{
 };
 
 use anyhow::{Result, anyhow};
-use clap::{Parser, ValueEnum};
+use clap::Parser;
 
 use crate::sequence::{Action, Sequence};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// One in this many seeds also gives a sequence that starts with an adoption.
+const SEEDS_PER_ADOPTION: usize = 50;
 
 #[derive(Parser)]
 #[command(about)]
@@ -50,6 +55,9 @@ enum Command {
         /// Only print the sequences, for a replay by another build
         #[arg(long)]
         print: bool,
+        /// Start every seed with an adoption, and draw no other sequence
+        #[arg(long)]
+        adopted: bool,
     },
     /// Runs the sequences that have once failed
     Regressions,
@@ -64,8 +72,12 @@ fn main() -> Result<ExitCode> {
         tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env()).init();
     }
     match Command::parse() {
-        Command::Draw { from, count, steps, seconds, shrink, print } => {
-            let drawn = (from..).take(count).map(|seed| (format!("seed {seed}"), Sequence::draw(seed, steps)));
+        Command::Draw { from, count, steps, seconds, shrink, print, adopted } => {
+            let drawn = (from..).take(count).flat_map(|seed| {
+                let (own, adopts) = ((!adopted).then(|| Sequence::draw(seed, steps)), adopted || seed.is_multiple_of(SEEDS_PER_ADOPTION));
+                let both = own.into_iter().chain(adopts.then(|| Sequence::draw_adopted(seed, steps)));
+                both.map(move |sequence| (format!("seed {seed}"), sequence))
+            });
             if print {
                 drawn.for_each(|(_, sequence)| println!("{sequence}"));
                 return Ok(ExitCode::SUCCESS);
@@ -106,9 +118,9 @@ fn campaign(all: &[(String, Sequence)], limit: Duration, shrink: usize) -> Resul
         threads.into_iter().try_for_each(|thread| thread.join().map_err(|_| anyhow!("a sequence panicked")))
     })?;
     let (ran, failed) = (&all[..next.into_inner().min(all.len())], failed.into_inner());
-    let pairs: BTreeSet<_> =
-        ran.iter().flat_map(|(_, sequence)| sequence.steps.windows(2)).map(|pair| (pair[0].action, pair[1].action)).collect();
-    let (possible, operations) = (Action::value_variants().len().pow(2), operations.into_inner());
+    let pairs = ran.iter().flat_map(|(_, sequence)| sequence.steps.windows(2)).map(|pair| [pair[0].action, pair[1].action]);
+    let pairs = BTreeSet::from_iter(pairs.filter(|pair| pair.iter().all(|action| !action.is_of_adoption())));
+    let (possible, operations) = (Action::ordinary().len().pow(2), operations.into_inner());
     println!("{} of {possible} ordered pairs, {operations} accepted operations, {} s", pairs.len(), began.elapsed().as_secs());
     println!("sequences: {} passed, {failed} failed", ran.len() - failed);
     Ok(ExitCode::from(u8::from(failed > 0 || ran.is_empty())))

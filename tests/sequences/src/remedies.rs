@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use serde_json::Value;
+use testkit::backend::magnum::MagnumCluster;
 
 use crate::{
     member::POLL,
@@ -14,16 +15,14 @@ use crate::{
 };
 
 const MAX_REMEDIES: usize = 14;
-const KINDS: [&str; 9] =
+pub(crate) const KINDS: [&str; 9] =
     ["servers", "server_groups", "volumes", "ports", "floatingips", "loadbalancers", "routers", "subnets", "security_groups"];
 
 /// Returns the name of a node that a message mentions.
 fn named_node(message: &str, choice: usize) -> Option<&str> {
     let words = message.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-');
-    words
-        .filter(|word| word.len() >= "master-000000".len() && (word.starts_with("master-") || word.starts_with("minion-")))
-        .cycle()
-        .nth(choice)
+    let is_node = |word: &str| ["master-", "minion-", MagnumCluster::RELEASE].iter().any(|prefix| word.starts_with(prefix));
+    words.filter(move |word| word.len() >= "master-000000".len() && is_node(word)).cycle().nth(choice)
 }
 
 impl Run {
@@ -107,7 +106,10 @@ impl Run {
             {
                 return Ok(Some((Action::MasterCount, requests::resize(&self.member, "default-master", |count| count, None).await?)));
             }
-            _ if refusal.contains("unfinished upgrade") || refusal.contains("cannot upgrade") => Action::Upgrade,
+            _ if refusal.contains("go to three masters first") => Action::MasterCount,
+            _ if ["unfinished upgrade", "cannot upgrade", "first upgrade the cluster"].iter().any(|words| refusal.contains(words)) => {
+                Action::Upgrade
+            }
             Some(node) if refusal.is_empty() || round.is_multiple_of(2) => {
                 match requests::replace(&self.member, node, 0).await? {
                     // The node that has stopped the operation is gone.

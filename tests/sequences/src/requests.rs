@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use testkit::backend::magnum::MagnumCluster;
 
 use crate::{
     member::Member,
@@ -14,7 +15,15 @@ pub(crate) const CLUSTER: &str = "/v1/clusters/shop";
 /// A method with a path, and a body.
 pub(crate) type Request = (String, Value);
 
-/// Creates the templates and the cluster. Its timeouts are short, so that a stuck operation takes little time.
+/// The labels of every cluster. Its timeouts are short, so that a stuck operation takes little time.
+pub(crate) fn labels() -> Value {
+    json!({
+        "node_drain_timeout": "20", "node_ready_timeout": "40", "cloud_provider_enabled": "false",
+        "maintenance_window": "00:00-23:59",
+    })
+}
+
+/// Creates the templates and, unless Magnum has, the cluster.
 pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
     let template = |(name, _): (&str, &str)| {
         let body = json!({
@@ -23,15 +32,11 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
         });
         ("POST /v1/clustertemplates", body)
     };
-    let labels = json!({
-        "node_drain_timeout": "20", "node_ready_timeout": "40", "cloud_provider_enabled": "false",
-        "maintenance_window": "00:00-23:59",
-    });
     let mut cluster =
-        json!({"name": "shop", "cluster_template_id": "old", "master_count": 3, "node_count": 1, "create_timeout": 5, "labels": labels});
+        json!({"name": "shop", "cluster_template_id": "old", "master_count": 3, "node_count": 1, "create_timeout": 5, "labels": labels()});
     match shape {
         Shape::One | Shape::OneBalanced => (cluster["master_count"], cluster["docker_volume_size"]) = (1.into(), 5.into()),
-        Shape::Three => {}
+        Shape::Three | Shape::Adopted | Shape::AdoptedOne => {}
         Shape::Keepalived | Shape::Provider => {
             (cluster["labels"]["master_lb_type"], cluster["labels"]["dual_stack"]) = ("keepalived".into(), "true".into());
             if shape == Shape::Provider {
@@ -52,7 +57,7 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
             }
         }
     }
-    for (line, body) in IMAGES.map(template).into_iter().chain([("POST /v1/clusters", cluster)]) {
+    for (line, body) in IMAGES.map(template).into_iter().chain((!shape.is_adopted()).then_some(("POST /v1/clusters", cluster))) {
         let response = member.send(line, &body, false).await?;
         ensure!(response.status < 300, "{line}: {}", response.json());
     }
@@ -79,17 +84,21 @@ pub(crate) async fn resize(member: &Member, group: &str, size: impl Fn(u64) -> u
     Ok(act("resize", json!({"nodegroup": group, "node_count": size(count), "nodes_to_remove": Vec::from_iter(remove)})))
 }
 
-/// Replaces one of the nodes whose names start with `prefix`.
+/// Replaces one of the nodes whose names start with `prefix`, or would if Cluster API had not named them.
 pub(crate) async fn replace(member: &Member, prefix: &str, choice: usize) -> Result<Option<Request>> {
     let resources = member.get(&format!("{CLUSTER}/resources")).await?;
-    let Some(node) = items(&resources["nodes"]).iter().filter(|node| text(&node["name"]).starts_with(prefix)).cycle().nth(choice) else {
+    let fits = |name: &str| match name.strip_prefix(MagnumCluster::RELEASE) {
+        Some(rest) => name == prefix || prefix == if rest.starts_with("-control-plane") { "master" } else { "minion" },
+        None => name.starts_with(prefix),
+    };
+    let Some(node) = items(&resources["nodes"]).iter().filter(|node| fits(text(&node["name"]))).cycle().nth(choice) else {
         return Ok(None);
     };
     resize(member, text(&node["nodegroup"]), |count| count, node["name"].as_str()).await.map(Some)
 }
 
 pub(crate) async fn last_operation(member: &Member) -> Result<Value> {
-    Ok(member.get(&format!("{CLUSTER}/operations?limit=1")).await?["operations"][0].take())
+    Ok(member.get(&format!("{CLUSTER}/operations?limit=1")).await?["operations"][0].clone())
 }
 
 pub(crate) async fn on_operation(member: &Member, verb: &str) -> Result<Request> {

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The clock runs for a moment and then jumps, so that the member's short timers fire only once per tick.
-const TICK: Duration = Duration::from_secs(4);
+pub(crate) const TICK: Duration = Duration::from_secs(4);
 const MOMENT: Duration = Duration::from_millis(110);
 /// No chain of operations lasts longer.
 const MAX_OPERATION: Duration = Duration::from_secs(3600);
@@ -46,7 +46,7 @@ pub(crate) struct Run {
     installation: Installation,
     /// The site's `may_pause` and `may_discard` for the last accepted operation.
     permissions: (bool, bool),
-    /// The members' last backup, with the permissions and the CA at its time.
+    /// The members' last backup, with the permissions and the site's milestones at its time.
     backup: (Vec<u8>, (bool, bool), String),
     accepted: usize,
 }
@@ -61,8 +61,11 @@ pub(crate) fn execute(sequence: &Sequence, is_verbose: bool) -> Result<usize, Fa
             run.take(step).await?;
         }
         let accepted = run.accepted;
-        run.recover().await?;
-        run.delete().await?;
+        if run.end_adoption().await? {
+            run.recover().await?;
+            run.replace_inherited_nodes().await?;
+            run.delete().await?;
+        }
         run.member.kill().await;
         Ok(accepted)
     };
@@ -91,6 +94,11 @@ impl Run {
             backup,
             accepted: 0,
         };
+        if shape.is_adopted() {
+            run.site.lock().run_magnum(if shape == Shape::Adopted { 3 } else { 1 })?;
+            let response = run.act(Action::Hold, 0).await?;
+            ensure!(response.starts_with("200"), "the cluster is not held: {response}");
+        }
         run.await_idle().await?;
         ensure!(run.cluster["status"] == "CREATE_COMPLETE", "the cluster was not created: {}", run.summary());
         run.act(Action::Snapshot, 0).await?;
@@ -99,7 +107,7 @@ impl Run {
         Ok(run)
     }
 
-    async fn take(&mut self, step: &Step) -> Result<()> {
+    pub(crate) async fn take(&mut self, step: &Step) -> Result<()> {
         self.site.lock().log(format_args!("STEP {step}"));
         let (must_succeed, accepted) = (self.must_succeed(step.action), self.accepted);
         let response = self.act(step.action, step.choice).await?;
@@ -130,17 +138,19 @@ impl Run {
         match action {
             Action::BackUpMembers => self.back_up().await?,
             Action::RestoreMembers => {
-                // The manual asks for a backup after each CA rotation, because nothing else holds the new key.
-                if self.backup.2 != self.site.lock().trusted_cas() {
+                // The manual asks for a backup after each CA rotation and each step of an adoption, because nothing else holds their results.
+                if self.backup.2 != self.site.lock().milestones() {
                     self.back_up().await?;
                 }
                 self.installation.restart(&mut self.member, Some(&self.backup.0)).await?;
                 self.permit(self.backup.1);
                 (self.is_disturbed, self.has_failed) = (true, true);
             }
-            Action::RestartMember => self.installation.restart(&mut self.member, None).await?,
+            Action::RestartMember => self.restart_member().await?,
             Action::RecoverMember => self.installation.recover(&mut self.member).await?,
             Action::FleetUpgrade => self.upgrade_fleet(choice).await?,
+            // The nodes of Cluster API cannot ask for new certificates.
+            Action::CaExpires if self.site.lock().has_inherited_nodes() => return Ok("no target".to_owned()),
             Action::CaExpires => {
                 self.await_idle().await?;
                 self.is_disturbed = true;
@@ -153,6 +163,7 @@ impl Run {
                 let site = self.site.lock();
                 site.clock.skip_days(site.ca_days_left().unwrap_or_default().saturating_sub([20, 400][choice % 2]));
             }
+            _ if action.is_of_adoption() => return Box::pin(self.adopt(action, choice)).await,
             Action::EndFaults => self.site.lock().end_faults(),
             _ if action > Action::EndFaults => self.is_disturbed |= self.site.lock().inject(action, choice).is_some(),
             _ => {
@@ -163,6 +174,10 @@ impl Run {
             }
         }
         Ok("done".to_owned())
+    }
+
+    pub(crate) async fn restart_member(&mut self) -> Result<()> {
+        self.installation.restart(&mut self.member, None).await
     }
 
     /// The cluster's maintenance window is its consent to the pause of an only master.
@@ -177,7 +192,7 @@ impl Run {
     }
 
     async fn back_up(&mut self) -> Result<()> {
-        self.backup = (self.member.back_up().await?, self.permissions, self.site.lock().trusted_cas());
+        self.backup = (self.member.back_up().await?, self.permissions, self.site.lock().milestones());
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use anyhow::{Context, Error, Result, anyhow};
 use clap::ValueEnum;
 use testkit::RandomSource;
 
-/// The cluster with which a sequence starts. Each has one worker.
+/// The cluster with which a sequence starts. Each has one worker, or two if it is adopted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Shape {
     /// One master with a volume.
@@ -23,6 +23,16 @@ pub(crate) enum Shape {
     Keepalived,
     /// The same on the user's network without port security, with a chosen address.
     Provider,
+    /// Three masters of Cluster API, which the members hold.
+    Adopted,
+    /// The same with one master.
+    AdoptedOne,
+}
+
+impl Shape {
+    pub(crate) fn is_adopted(self) -> bool {
+        matches!(self, Self::Adopted | Self::AdoptedOne)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -74,6 +84,13 @@ pub(crate) enum Action {
     HourPasses,
     YearsPass,
     CaExpires,
+    // The steps of an adoption. The choice interrupts them; see `adoption.rs`.
+    Hold,
+    Manage,
+    GoBack,
+    Commit,
+    /// Cluster API ends its pause unasked.
+    ControllersResume,
     EndFaults,
     // Faults, which last until `EndFaults`.
     TightQuota,
@@ -118,6 +135,15 @@ impl Action {
         self <= Self::Retry
     }
 
+    pub(crate) fn is_of_adoption(self) -> bool {
+        (Self::Hold..=Self::ControllersResume).contains(&self)
+    }
+
+    /// Those that apply to every cluster.
+    pub(crate) fn ordinary() -> Vec<Self> {
+        Self::value_variants().iter().copied().filter(|action| !action.is_of_adoption()).collect()
+    }
+
     pub(crate) fn is_lasting_fault(self) -> bool {
         (Self::TightQuota..=Self::LockMaster).contains(&self)
     }
@@ -147,7 +173,7 @@ impl Sequence {
     ///
     /// Independent steps rarely leave an operation half done, so two in three sequences open with that, and a further request.
     pub(crate) fn draw(seed: usize, length: usize) -> Self {
-        let (mut random, all) = (RandomSource::seeded(seed as u64), Action::value_variants());
+        let (mut random, all) = (RandomSource::seeded(seed as u64), Action::ordinary());
         let mut below = |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap_or_default() % end.max(1);
         // Faults pile up, and would otherwise leave few operations that get far.
         let frequent = [Action::EndFaults, Action::Cancel, Action::RestoreMembers, Action::Resync, Action::Upgrade];
@@ -178,7 +204,38 @@ impl Sequence {
             Step { action: *action, choice: below(6), interrupt_s, expected: None }
         };
         let steps = actions.iter().enumerate().map(step).collect();
-        Self { steps, shape: Shape::value_variants()[below(Shape::value_variants().len())] }
+        let shapes = Vec::from_iter(Shape::value_variants().iter().filter(|shape| !shape.is_adopted()));
+        Self { steps, shape: *shapes[below(shapes.len())] }
+    }
+
+    /// Spreads one half of the seed's steps over an adoption, and appends the other. One in three goes back before it is adopted again.
+    ///
+    /// Half of the adoption's steps are interrupted, and repeated after another step.
+    pub(crate) fn draw_adopted(seed: usize, length: usize) -> Self {
+        use Action::{Commit, ControllersResume, GoBack, Grow, Hold, Manage, ReplaceWorker, RestartMember, RestoreMembers, Shrink};
+        let mut random = RandomSource::seeded(!(seed as u64));
+        let mut below = |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap_or_default() % end;
+        let mut last = Self::draw(seed, length).steps;
+        let (mut ordinary, mut steps) = (last.split_off(length / 2), Vec::new());
+        let managed = [Grow, Grow, Grow, Shrink, ReplaceWorker, ControllersResume, ControllersResume, RestartMember, RestoreMembers, Hold];
+        let course: &[Action] = if below(3) == 0 { &[Manage, GoBack, Manage, Commit] } else { &[Manage, Commit] };
+        let step = |action, choice, interrupt_s| Step { action, choice, interrupt_s, expected: None };
+        for &action in course {
+            steps.extend((below(2) == 0).then(|| ordinary.pop()).flatten());
+            if below(2) == 0 {
+                steps.push(step(action, 1 + below(5), (below(2) == 0).then_some(0)));
+                steps.extend(if below(3) == 0 { Some(step(ControllersResume, 0, None)) } else { ordinary.pop() });
+            }
+            steps.push(step(action, 0, None));
+            if action == Manage {
+                for _ in 0..=below(3) {
+                    steps.push(step(managed[below(managed.len())], below(6), (below(2) == 0).then(|| 4 * below(5) as u64)));
+                }
+                steps.extend(steps.iter().any(|step| step.action == ControllersResume).then(|| step(Manage, 0, None)));
+            }
+        }
+        steps.append(&mut last);
+        Self { steps, shape: if below(4) == 0 { Shape::AdoptedOne } else { Shape::Adopted } }
     }
 
     /// Removes and simplifies steps for as long as the sequence `fails`.

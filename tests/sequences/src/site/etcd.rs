@@ -32,6 +32,11 @@ impl Site {
         is_member && guest.is_running && !guest.is_deleted && !guest.etcd_has_crashed
     }
 
+    pub(super) fn add_inherited_member(&mut self, guest: &Guest) {
+        self.etcd.members.insert(guest.address.clone(), (guest.server.clone(), String::new()));
+        guest.minor().clone_into(&mut self.etcd.minor);
+    }
+
     fn active_members(&self) -> usize {
         self.guests.values().filter(|guest| self.runs_etcd(guest)).count()
     }
@@ -85,7 +90,9 @@ impl Site {
             _ => {}
         }
         let key = guest.file("encryption.yaml").split("\"secret\":\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap_or_default();
-        if key.is_empty() || (self.etcd.secrets_key != key && guest.setting("START") != "init") {
+        // The masters of Cluster API have no key.
+        let is_first = guest.setting("START") == "init" || (self.adoption.is_some() && self.etcd.secrets_key.is_empty());
+        if key.is_empty() || (self.etcd.secrets_key != key && !is_first) {
             self.violate(format!("invariant 1, a master cannot read the Secrets: {}", guest.name));
         }
         key.clone_into(&mut self.etcd.secrets_key);

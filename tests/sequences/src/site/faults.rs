@@ -129,6 +129,7 @@ impl Site {
                 .filter_map(|group| group["security_group_rules"].as_array_mut())
                 .for_each(|rules| rules.push(json!({"direction": "egress"})));
         }
+        self.restore_inherited_rule();
         for balancer in self.cloud.resources.all("loadbalancers") {
             balancer["admin_state_up"] = true.into();
             balancer["members"].as_array_mut().into_iter().flatten().for_each(|member| member["admin_state_up"] = true.into());

@@ -2,6 +2,7 @@
 //!
 //! It knows the product only by its calls, and judges each of them ([`Site::on_our_behalf`]).
 
+pub(crate) mod adoption;
 mod clock;
 mod etcd;
 mod faults;
@@ -23,7 +24,7 @@ use testkit::backend::{
 };
 use tokio_util::sync::CancellationToken;
 
-use self::{clock::Clock, etcd::Etcd, nodes::Guest};
+use self::{adoption::Adoption, clock::Clock, etcd::Etcd, nodes::Guest};
 use crate::sequence::Action;
 
 /// The images with their versions. Each has a template of the same name.
@@ -62,6 +63,8 @@ pub(crate) struct Site {
     pub violation: Option<String>,
     /// The collections and IDs of the resources that must never be deleted.
     pub protected: Vec<(&'static str, String)>,
+    /// Set if Magnum has created the cluster.
+    pub adoption: Option<Adoption>,
     kubernetes: Kubernetes,
     /// The API's address in the subnet, and its floating IP.
     endpoint: (String, String),
@@ -119,6 +122,7 @@ impl SharedSite {
             is_paused: false,
             violation: None,
             protected,
+            adoption: None,
             kubernetes,
             endpoint: Default::default(),
             connections: Default::default(),
@@ -144,11 +148,12 @@ impl Site {
         self.violation.get_or_insert(message);
     }
 
-    /// Runs a call of the product or a part of its scripts, and checks invariants 1 and 2.
+    /// Runs a call of the product or a part of its scripts, and checks invariants 1, 2 and 6.
     fn on_our_behalf<T>(&mut self, call: &str, effect: impl FnOnce(&mut Self) -> T) -> T {
         let state = |site: &Self| [site.api_works(), site.has_quorum(), site.has_data(), site.pool_has_user_member()];
-        let (before, result) = (state(self), effect(self));
+        let (before, guarded, result) = (state(self), self.guarded_resources(), effect(self));
         self.follow_servers();
+        self.check_guarded(&guarded, call);
         let after = state(self);
         let [api, quorum, data, member] = [0, 1, 2, 3].map(|part| before[part] && !after[part]);
         self.log(format_args!("  {call}"));
@@ -192,9 +197,9 @@ impl Site {
         self.nodes().filter(|guest| guest.is_master)
     }
 
-    /// The last bundle of CAs that a rotation has given a node.
-    pub(crate) fn trusted_cas(&self) -> String {
-        self.last_cas.clone()
+    /// The last bundle of CAs that a rotation has given a node, and the progress of an adoption.
+    pub(crate) fn milestones(&self) -> String {
+        format!("{} {:?}", self.last_cas, self.adoption.as_ref().map(|adoption| adoption.moves))
     }
 
     pub(crate) fn nodes_work(&self) -> bool {

@@ -16,7 +16,7 @@ impl Site {
         self.cloud.resources.list("loadbalancers").iter().find(|balancer| balancer["vip_address"] == self.endpoint.0)
     }
 
-    fn pool(&self) -> impl Iterator<Item = &Value> {
+    pub(super) fn pool(&self) -> impl Iterator<Item = &Value> {
         self.balancer().into_iter().flat_map(|balancer| items(&balancer["members"]))
     }
 
@@ -36,7 +36,8 @@ impl Site {
 
     /// Those that the cluster has created.
     fn security_groups(&self) -> impl Iterator<Item = &Value> {
-        self.cloud.resources.list("security_groups").iter().filter(|group| text(&group["name"]).starts_with("jeroboam"))
+        let is_own = |group: &&Value| ["jeroboam", "k8s-cluster"].iter().any(|prefix| text(&group["name"]).starts_with(prefix));
+        self.cloud.resources.list("security_groups").iter().filter(is_own)
     }
 
     fn can_hold_virtual_ip(&self, master: &Guest) -> bool {

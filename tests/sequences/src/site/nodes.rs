@@ -5,8 +5,9 @@ use std::{collections::BTreeMap, io::Read, sync::Arc};
 use anyhow::Result;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
+use testkit::backend::magnum::{Machine, MagnumCluster};
 
-use super::{BROKEN, SharedSite, Site, clock, items, text};
+use super::{BROKEN, IMAGES, SharedSite, Site, clock, items, text};
 use crate::member::{Member, Response};
 
 /// The ticks for which a script repeats a step that fails.
@@ -21,6 +22,8 @@ enum Phase {
     Reporting(Result<(), String>),
     Rotating,
     Idle,
+    /// Cluster API has booted it, so it never contacts the members.
+    Inherited,
 }
 
 #[derive(Clone, Default)]
@@ -62,6 +65,34 @@ fn keys(bundle: &str) -> impl Iterator<Item = Vec<u8>> {
 }
 
 impl Guest {
+    pub(super) fn inherited(cluster: &MagnumCluster, machine: &Machine, server: &Value) -> Self {
+        let files = [("ca.crt", &cluster.ca.certificate), ("ca.key", &cluster.ca.key), ("etcd.key", &cluster.etcd.key)];
+        let (Machine { name, address, is_master, .. }, (image, version)) = (machine.clone(), IMAGES[0]);
+        let fields = [&server["id"], &server["flavor"]["original_name"], &server["hostId"], &server["OS-EXT-AZ:availability_zone"]];
+        let [server, flavor, host, zone] = fields.map(|field| text(field).to_owned());
+        Self {
+            server,
+            name,
+            address,
+            image: image.to_owned(),
+            version: version.to_owned(),
+            flavor,
+            host,
+            zone,
+            is_master,
+            is_running: true,
+            has_joined: true,
+            ca_end_s: clock::end_s(&cluster.ca.certificate).unwrap_or_default(),
+            phase: Phase::Inherited,
+            files: Arc::new(files.map(|(name, text)| (name.to_owned(), text.clone())).into()),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn is_inherited(&self) -> bool {
+        self.phase == Phase::Inherited
+    }
+
     pub(super) fn file(&self, name: &str) -> &str {
         self.files.get(name).map_or("", String::as_str)
     }
@@ -104,7 +135,10 @@ impl Guest {
         }
         self.lacks_scheduler = self.has_broken_option(1);
         self.ca_end_s = clock::end_s(self.file("ca.crt")).unwrap_or_default();
-        self.name = format!("{}-{:0>6}", self.setting("PREFIX"), self.setting("NUMBER"));
+        self.name = match self.setting("NODE_NAME") {
+            "" => format!("{}-{:0>6}", self.setting("PREFIX"), self.setting("NUMBER")),
+            name => name.to_owned(),
+        };
         (self.address, self.is_master) = (self.setting("ADDRESS").to_owned(), self.setting("PREFIX") == "master");
     }
 
@@ -185,6 +219,7 @@ impl Site {
         {
             self.violate(format!("invariant 1, a master rejects a kubelet: since the boot of {}", guest.name));
         }
+        self.check_inheritance(guest);
         self.register(guest);
         self.guests.entry(guest.server.clone()).and_modify(|guest| guest.has_joined = true);
         self.report_to_kubernetes();
@@ -194,7 +229,7 @@ impl Site {
 
 /// Lets each guest take the next step of its script.
 pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
-    let is_active = |guest: &&Guest| guest.is_running && !guest.is_deleted && guest.phase != Phase::Idle;
+    let is_active = |guest: &&Guest| guest.is_running && !guest.is_deleted && guest.phase != Phase::Idle && !guest.is_inherited();
     let active = Vec::from_iter(site.lock().guests.values().filter(is_active).cloned());
     for guest in active.into_iter().filter(|_| site.lock().has_egress()) {
         if guest.is_master && guest.phase == Phase::Reporting(Ok(())) && site.lock().webhook_refuses_masters() {
@@ -206,7 +241,7 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
                 Some(guest.send(member, json!({"succeeded": result.is_ok(), "reason": result.as_ref().err()})).await?)
             }
             Phase::Rotating => Some(guest.send(member, json!({"reason": guest.file("phase")})).await?),
-            Phase::Booting(_) | Phase::Idle => None,
+            Phase::Booting(_) | Phase::Idle | Phase::Inherited => None,
         };
         let next = match (&guest.phase, response.as_ref().map(|response| response.status)) {
             (Phase::Fetching, Some(200)) => Phase::Booting(0),

@@ -28,7 +28,7 @@ use super::{SharedSite, Site, clock::DAY_S};
 use crate::sequence::Action;
 
 /// The driver's timeout, and the time that a slow create request takes.
-const TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 const SLOW: Duration = Duration::from_secs(30);
 
 impl Site {
@@ -50,7 +50,8 @@ impl Site {
             .find(|guest| guest.name == master && self.runs_etcd(guest) && self.runs_kubelet(guest))
             .context("the pod does not run")?;
         let expires = guest.renewal_has_failed.then(|| self.clock.now() + Duration::from_secs(10 * DAY_S));
-        Ok(etcd::tls(guest.file("etcd.key"), expires)?)
+        let name = self.adoption.as_ref().map_or("etcd-ca", |adoption| &adoption.cluster.etcd.name);
+        Ok(etcd::tls_of(name, guest.file("etcd.key"), expires)?)
     }
 }
 
@@ -60,6 +61,9 @@ impl Transport for SharedSite {
         let (mut head, body) = request.into_parts();
         head.headers.insert("host", HeaderValue::from_static("cloud.test"));
         let request = CloudRequest::read(&head, &body).ok_or_else(|| Error::Settings(format!("{} is no part of the cloud", head.uri)))?;
+        if request.changes() {
+            self.lock().check_sole_writer(&request.line);
+        }
         let creates = head.method == "POST" && ["/servers", "/loadbalancers"].iter().any(|path| head.uri.path().ends_with(path));
         if creates && self.lock().faults.contains(&Action::SlowCreates) {
             let site = self.clone();
