@@ -1,8 +1,14 @@
-//! `jeroboam adopt inspect` against a server that replays the objects of a real Magnum, Cluster API and cloud.
+//! `jeroboam adopt inspect` against a server that replays the objects of a real Magnum, Cluster API and cloud. `steps` has the
+//! commands that change something.
+
+mod controllers;
+mod handover;
+mod steps;
 
 use std::{
     collections::BTreeSet,
     net::Ipv4Addr,
+    path::Path,
     process::Output,
     sync::{Arc, Mutex},
 };
@@ -94,9 +100,32 @@ struct Site {
     _listener: Listener,
 }
 
+fn read_recording(name: &str) -> String {
+    std::fs::read_to_string(testkit::checkout(&format!("lib/adoption/tests/recorded/{name}.json"))).unwrap()
+}
+
+/// Gives a recorded spec the form that an API server has.
+fn revive_spec(object: &mut Value) {
+    if object["kind"] == "CustomResourceDefinition" {
+        let schema = json!({"openAPIV3Schema": {"properties": {"spec": {"properties": {"paused": {}}}}}});
+        object["spec"] = json!({"names": {"kind": object["spec"]["kind"]}, "versions": [{"schema": schema}]});
+    }
+    for spec in ["/spec", "/spec/kubeadmConfigSpec", "/spec/template/spec"] {
+        // Only their digests were recorded.
+        let spec = object.pointer_mut(spec).and_then(Value::as_object_mut);
+        spec.into_iter().for_each(|spec| spec.retain(|key, _| !key.ends_with("Commands")));
+    }
+}
+
+fn write_kubeconfig(directory: &Path, server: &str) {
+    let clusters = json!([{"name": "k", "cluster": {"server": server}}]);
+    let config = json!({"current-context": "c", "clusters": clusters, "contexts": [{"name": "c", "context": {"cluster": "k"}}]});
+    std::fs::write(directory.join("kubeconfig"), config.to_string()).unwrap();
+}
+
 /// Moves the recorded cluster to `api`, and puts secrets in the places from which the recording has removed them.
 fn revive(recording: &str, api: &FakeKubernetes) -> Value {
-    let text = std::fs::read_to_string(testkit::checkout(&format!("lib/adoption/tests/recorded/{recording}.json"))).unwrap();
+    let text = read_recording(recording);
     let address = serde_json::from_str::<Value>(&text).unwrap()["cluster"]["api_address"].as_str().unwrap().parse::<http::Uri>().unwrap();
     let text = text.replace(address.host().unwrap(), "127.0.0.1").replace("(not recorded)", CANARY);
     let port = api.listener.address().port();
@@ -107,19 +136,8 @@ fn revive(recording: &str, api: &FakeKubernetes) -> Value {
     api.listener.set_tls(&Tls::issue(certificate, key.pem(), Ipv4Addr::LOCALHOST.into()).unwrap()).unwrap();
     for object in recorded["objects"].as_array_mut().unwrap() {
         object["data"] = json!({"tls.crt": STANDARD.encode(certificate), "tls.key": STANDARD.encode(key.pem())});
-        if object["kind"] == "CustomResourceDefinition" {
-            let schema = json!({"openAPIV3Schema": {"properties": {"spec": {"properties": {"paused": {}}}}}});
-            object["spec"] = json!({"names": {"kind": object["spec"]["kind"]}, "versions": [{"schema": schema}]});
-        }
         object["metadata"]["annotations"]["last-applied"] = json!(CANARY);
-        for spec in ["/spec", "/spec/kubeadmConfigSpec", "/spec/template/spec"] {
-            // Only their digests were recorded.
-            object
-                .pointer_mut(spec)
-                .and_then(Value::as_object_mut)
-                .into_iter()
-                .for_each(|spec| spec.retain(|key, _| !key.ends_with("Commands")));
-        }
+        revive_spec(object);
     }
     recorded["resources"]["server"][0]["OS-EXT-SRV-ATTR:user_data"] = json!(CANARY);
     recorded["cluster"]["labels"] = json!({"grafana_admin_passwd": CANARY});
@@ -142,9 +160,8 @@ impl Site {
         };
         let listener = block_on(async { Listener::start((Ipv4Addr::LOCALHOST, 0).into(), handler) }).unwrap();
         state.lock().unwrap().url = listener.url();
-        let (directory, clusters) = (tempfile::tempdir().unwrap(), json!([{"name": "k", "cluster": {"server": listener.url()}}]));
-        let config = json!({"current-context": "c", "clusters": clusters, "contexts": [{"name": "c", "context": {"cluster": "k"}}]});
-        std::fs::write(directory.path().join("kubeconfig"), config.to_string()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        write_kubeconfig(directory.path(), &listener.url());
         Self { state, cluster, directory, _listener: listener }
     }
 

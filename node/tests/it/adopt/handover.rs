@@ -1,0 +1,287 @@
+//! Runs the real command between a real member and the old controllers. Each of its changes passes through [`State::change`], which checks
+//! the rules of the handover and can interrupt the command.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    net::Ipv4Addr,
+    process::{Output, Stdio},
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use http::{Method, Response, request::Parts};
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use testkit::{
+    Wait,
+    backend::{
+        Backend, Tls,
+        cloud::PASSWORD,
+        kubernetes::KubernetesRequest,
+        listener::{self, Body, Listener, Lost},
+        world::Answer,
+    },
+};
+
+use super::{
+    controllers::{Controllers, Rows},
+    write_kubeconfig,
+};
+use crate::{Member, jeroboam, member::block_on};
+
+/// Stands in for Magnum's Python, and passes the program's last line to the test.
+const PYTHON: &str = r#"
+import _socket, sys
+call = sys.stdin.read().rsplit('"', 2)[1]
+link = _socket.socket()
+link.connect(("127.0.0.1", int(sys.argv[1])))
+link.sendall(f"POST /magnum HTTP/1.1\r\nhost: test\r\nconnection: close\r\ncontent-length: {len(call)}\r\n\r\n{call}".encode())
+print("jeroboam-response", b"".join(iter(lambda: link.recv(65536), b"")).decode().partition("\r\n\r\n")[2])
+"#;
+const TOKENS: &str = "[[token]]\ntoken = 'secret'\nproject_id = 'demo'\nuser_id = 'demo'\nroles = ['admin', 'member', 'reader']\n";
+/// One loop removes all objects after the commit, and each repetition costs a hundred lists. So only the one that the janitor watches and
+/// the last one are interrupted.
+const SAMPLED_REMOVALS: [&str; 2] = ["/openstackclusters/", "/clusters/"];
+const WAIT: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Interruption {
+    /// The request fails, and has no effect.
+    Refuse,
+    /// It takes effect, and the command is killed before the response.
+    Kill,
+}
+
+pub(super) struct State {
+    pub old: Controllers,
+    /// The stage that the members have last confirmed.
+    pub stage: String,
+    /// The changes that the last command has requested.
+    pub changes: Vec<String>,
+    pub violations: Vec<String>,
+    /// Each change meets each of these once. One that a command requests twice counts as two.
+    pub interruptions: &'static [Interruption],
+    pub interrupted: BTreeSet<(String, usize, Interruption)>,
+    command: Option<Pid>,
+}
+
+impl State {
+    /// Records a change before its effect, and selects its interruption.
+    fn change(&mut self, line: String) -> Option<Interruption> {
+        let credentials = Controllers::credentials();
+        let removes = line.starts_with("management DELETE") && !line.ends_with(&credentials);
+        if removes && self.old.management.get(&credentials).is_object() {
+            self.violations.push(format!("{line}, while the controllers have their credentials"));
+        }
+        let earlier = self.changes.iter().filter(|other| **other == line).count();
+        self.changes.push(line.clone());
+        if self.stage == "committed" && line.starts_with("management") && SAMPLED_REMOVALS.iter().all(|part| !line.contains(part)) {
+            return None;
+        }
+        self.interruptions.iter().copied().find(|kind| self.interrupted.insert((line.clone(), earlier, *kind)))
+    }
+
+    /// Follows a change's effect.
+    fn changed(&mut self, interruption: Option<Interruption>) {
+        self.old.reconcile();
+        let (running, rows) = (self.old.with_pause(false), self.old.rows);
+        if ["managed", "committing", "committed"].contains(&self.stage.as_str()) && (rows == Rows::Live || !running.is_empty()) {
+            self.violations.push(format!("{} after {:?}, but the rows are {rows:?} and {running:?} run", self.stage, self.changes.last()));
+        }
+        if interruption == Some(Interruption::Kill) {
+            kill(self.command.unwrap(), Signal::SIGKILL).unwrap();
+        }
+    }
+
+    fn call_magnum(&mut self, body: &[u8]) -> Answer {
+        let request: Value = serde_json::from_slice(&STANDARD.decode(body).unwrap()).unwrap();
+        let action = request["action"].as_str().unwrap();
+        if ["list_clusters", "read"].contains(&action) {
+            return Answer::plain(200, self.old.call_magnum(&request));
+        }
+        let interruption = self.change(format!("Magnum {action}"));
+        let response =
+            if interruption == Some(Interruption::Refuse) { json!({"Err": "interrupted"}) } else { self.old.call_magnum(&request) };
+        self.changed(interruption);
+        Answer::plain(200, response)
+    }
+
+    fn call_kubernetes(&mut self, is_management: bool, head: &Parts, body: &[u8]) -> Response<Body> {
+        let (request, path) = (KubernetesRequest::read("", head, body).unwrap(), head.uri.path());
+        // The member labels its Nodes, and creates roles and a ConfigMap.
+        let is_of_command = path.ends_with("/eviction") || (path.contains("/nodes/") && !String::from_utf8_lossy(body).contains("labels"));
+        let counts = request.changes() && (is_management || is_of_command);
+        let line = format!("{} {} {path}", if is_management { "management" } else { "cluster" }, head.method);
+        let interruption = counts.then(|| self.change(line)).flatten();
+        let api = if is_management { &mut self.old.management } else { &mut self.old.workload };
+        let response = match api.watch(&request) {
+            _ if interruption == Some(Interruption::Refuse) => refusal(),
+            Some(lines) => listener::streamed(lines),
+            None => listener::response(api.execute(&request).0),
+        };
+        if counts {
+            self.changed(interruption);
+        }
+        response
+    }
+}
+
+fn refusal() -> Response<Body> {
+    listener::response(Answer::plain(403, json!({"message": "interrupted"})))
+}
+
+#[derive(Clone)]
+struct Front {
+    state: Arc<Mutex<State>>,
+    member: String,
+    http: reqwest::Client,
+}
+
+impl Front {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap()
+    }
+
+    async fn call_member(&self, method: Method, path: &str, body: Bytes, is_dry_run: bool) -> Answer {
+        let request = self.http.request(method, format!("http://{}{path}", self.member)).header("x-auth-token", "secret");
+        let request = request.header("openstack-api-version", "container-infra latest").header("content-type", "application/json");
+        let response = if is_dry_run { request.header("jeroboam-dry-run", "true") } else { request }.body(body).send().await.unwrap();
+        let (status, text) = (response.status().as_u16(), response.text().await.unwrap());
+        Answer::plain(status, serde_json::from_str(&text).unwrap_or(text.into()))
+    }
+
+    async fn send(&self, line: &str, body: &Value) -> Answer {
+        let (method, path) = line.split_once(' ').unwrap();
+        self.call_member(method.parse().unwrap(), path, if body.is_null() { Bytes::new() } else { body.to_string().into() }, false).await
+    }
+
+    /// Serves Magnum's host, the management cluster and the members.
+    async fn serve(self, head: Parts, body: Bytes) -> Result<Response<Body>, Lost> {
+        let (path, is_dry_run) = (head.uri.path(), head.headers.contains_key("jeroboam-dry-run"));
+        if path == "/magnum" {
+            return Ok(listener::response(self.lock().call_magnum(&body)));
+        } else if !path.starts_with("/v1/") {
+            return Ok(self.lock().call_kubernetes(true, &head, &body));
+        } else if head.method == Method::GET || is_dry_run {
+            return Ok(listener::response(self.call_member(head.method.clone(), path, body, is_dry_run).await));
+        }
+        let stage = serde_json::from_slice::<Value>(&body).unwrap()["stage"].as_str().unwrap_or("held").to_owned();
+        let interruption = self.lock().change(format!("members {stage}"));
+        if interruption == Some(Interruption::Refuse) {
+            return Ok(refusal());
+        }
+        let (answer, mut state) = (self.call_member(head.method.clone(), path, body, false).await, self.lock());
+        if answer.status == 200 {
+            state.stage = stage;
+        }
+        state.changed(interruption);
+        Ok(listener::response(answer))
+    }
+}
+
+pub(super) struct Handover {
+    front: Front,
+    listeners: [Listener; 2],
+    member: Member,
+    directory: TempDir,
+}
+
+fn start_member(directory: &TempDir, identity: &str) -> Member {
+    let (mut member, keyring) = (Member::new(directory.path()), secrets::Keyring::generate().unwrap());
+    let files = [("api.tokens", TOKENS), ("drivers.openstack.password_file", PASSWORD), ("secrets.key_file", keyring.text().unwrap())];
+    for (key, text) in files {
+        fs::write(directory.path().join(key), text).unwrap();
+        member.set(key, directory.path().join(key).to_str().unwrap());
+    }
+    let cloud = [("auth_url", identity), ("user", "demo"), ("project", "demo"), ("api_cidr", "127.0.0.0/8"), ("poll", "200ms")];
+    // The test boots the servers, so none uses this URL.
+    for (key, value) in cloud.into_iter().chain([("api_url", "https://127.0.0.1:1")]) {
+        member.set(&format!("drivers.openstack.{key}"), value);
+    }
+    member.start(&["--bootstrap"]);
+    member.status();
+    member
+}
+
+impl Handover {
+    pub(super) fn new() -> Self {
+        let (backend, directory) = (block_on(Backend::start_cloud()).unwrap(), tempfile::tempdir().unwrap());
+        let (member, port) = (start_member(&directory, &backend.identity()), crate::free_port());
+        let old = Controllers::new(backend, port);
+        let tls = Tls::issue(&old.cluster.ca.certificate, &old.cluster.ca.key, Ipv4Addr::LOCALHOST.into()).unwrap();
+        let (stage, changes, violations, interrupted) = Default::default();
+        let state = Arc::new(Mutex::new(State { old, stage, changes, violations, interruptions: &[], interrupted, command: None }));
+        let front = Front { state, member: member.address.clone(), http: reqwest::Client::builder().no_proxy().build().unwrap() };
+        let (first, second) = (front.clone(), front.clone());
+        let of_cluster = move |head, body: Bytes| std::future::ready(Ok(second.lock().call_kubernetes(false, &head, &body)));
+        let listeners = block_on(async {
+            let others = Listener::start((Ipv4Addr::LOCALHOST, 0).into(), move |head, body| first.clone().serve(head, body));
+            [others, Listener::start((Ipv4Addr::LOCALHOST, port).into(), of_cluster)].map(Result::unwrap)
+        });
+        listeners[1].set_tls(&tls).unwrap();
+        write_kubeconfig(directory.path(), &listeners[0].url());
+        fs::write(directory.path().join("python"), PYTHON).unwrap();
+        let mut new = Self { front, listeners, member, directory };
+        new.add_template();
+        new
+    }
+
+    /// The member refuses it until it has raised the cluster version.
+    fn add_template(&mut self) {
+        self.until("GET /v1/jeroboam/status", &Value::Null, |answer| answer.body["cluster_version"] == model::VERSION);
+        let template = json!({"name": "t", "coe": "kubernetes", "image_id": "atomic", "driver": "openstack", "flavor_id": "m1.small"});
+        let created = self.send("POST /v1/clustertemplates", &template);
+        assert_eq!(created.status, 201, "{}", created.body);
+        self.state().old.saved["cluster"]["cluster_template_id"] = created.body["uuid"].clone();
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.front.lock()
+    }
+
+    /// Sends a request such as `GET /v1/clusters` straight to the member.
+    pub(super) fn send(&self, line: &str, body: &Value) -> Answer {
+        block_on(self.front.send(line, body))
+    }
+
+    /// Repeats a request to the member until its response `fits`.
+    #[track_caller]
+    pub(super) fn until(&mut self, line: &str, body: &Value, fits: impl Fn(&Answer) -> bool) {
+        let (front, mut last) = (&self.front, Value::Null);
+        let result = block_on(self.member.until(line, Wait::every_ms(50, WAIT), async || {
+            let answer = front.send(line, body).await;
+            last.clone_from(&answer.body);
+            fits(&answer)
+        }));
+        assert!(result.is_ok(), "{result:?}: {last}");
+    }
+
+    /// Runs `jeroboam adopt` once, and checks that it has broken no rule.
+    #[track_caller]
+    pub(super) fn run(&self, arguments: &str) -> Output {
+        let (url, port) = (self.listeners[0].url(), self.listeners[0].address().port());
+        let mut command = jeroboam(&["adopt"]);
+        command
+            .args(arguments.split(' '))
+            .args("--kubeconfig kubeconfig --settle 0s --timeout 60s --to".split(' '))
+            .arg(format!("{url}/v1"));
+        command.arg("--magnum-python").arg(format!("python3 -I -S python {port}")).current_dir(self.directory.path());
+        command.envs([("OS_USER_ID", "admin"), ("OS_PROJECT_ID", "admin"), ("OS_PASSWORD", PASSWORD)]);
+        let mut state = self.state();
+        let child = command.env("OS_AUTH_URL", state.old.backend.identity()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        (state.command, state.changes) = (Some(Pid::from_raw(child.id().try_into().unwrap())), Vec::new());
+        drop(state);
+        let output = child.wait_with_output().unwrap();
+        self.state().command = None;
+        let violations = self.state().violations.clone();
+        assert_eq!(violations, [""; 0], "{output:?}");
+        output
+    }
+}
