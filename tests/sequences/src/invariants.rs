@@ -25,7 +25,10 @@ impl Run {
         };
         let is_sound = self.is_idle() && !self.has_failed && site.nodes_work() && Some(site.nodes().count() as u64) == self.shown_size();
         let has_balancer = action.changes_only_workers() || site.balancer_is_sound();
+        // The API accepts this while no owner responds, and the owner then refuses it.
+        let is_impossible = action == Action::RotateCa && site.has_inherited_nodes();
         is_sound
+            && !is_impossible
             && site.is_controlled()
             && has_balancer
             && !matches!(action, Action::UpgradeToBroken | Action::BrokenOptions)
@@ -39,6 +42,8 @@ impl Run {
     /// Invariant 3.
     pub(crate) async fn check_operation(&self, must_succeed: bool) -> Result<()> {
         let operation = requests::last_operation(&self.member).await?;
+        // An adopted cluster starts without an operation, and a request that changes nothing opens none.
+        let must_succeed = must_succeed && !(operation.is_null() && self.cluster["status"] == "CREATE_COMPLETE");
         let (kind, reason) = (text(&operation["kind"]), text(&operation["reason"]));
         ensure!(!must_succeed || operation["state"] == "SUCCEEDED", "invariant 3, an operation failed without need: {kind}: {reason}");
         let is_bare = reason.is_empty() || (reason.starts_with("timed out") && !reason.contains(':'));
