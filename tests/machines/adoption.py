@@ -203,6 +203,9 @@ def go_back(subject: Subject) -> None:
         returned = eventually("Cluster API's nodes", lambda: len(found := old.servers()) == 2 and found)
         assert masters < returned.items() and not any(name.startswith("minion-") for name in returned)
         assert {server.id for server in subject.tenant.api.compute.servers()} == set(returned.values())
+        assert not [
+            port.name for port in subject.tenant.api.network.ports() if port.name.startswith(subject.noted("name")) and not port.device_id
+        ]
         magnum.wait_until_adoptable(old)
         subject.resize(old, 2)
         grown = eventually("the new worker", lambda: len(found := old.servers()) == 3 and found, 900)

@@ -155,6 +155,8 @@ def create_topology() -> None:
         return len(topology.nodes()) == 2
 
     labels = {"kube_tag": "v1.34.0", "keystone_auth_enabled": "false", "cinder_csi_enabled": "false", "manila_csi_enabled": "false"}
+    # The driver's default, amphorav2, is a provider that the test cloud lacks.
+    labels["octavia_provider"] = "amphora"
     topology.begin("k8s_cluster_api_ubuntu", labels)
     eventually("the nodes", has_nodes, 1200)
     topology.wait("CREATE_COMPLETE")
