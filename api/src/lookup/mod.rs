@@ -142,6 +142,13 @@ impl Lookups {
         restricted || timeout_at(until, trust::may_list(&session)).await == Ok(Ok(false))
     }
 
+    /// Deletes a user's application credential. Returns `None` unless it is known to be gone.
+    pub(crate) async fn delete_credential(&self, requester: Requester<'_>, user: &str, id: &str) -> Option<()> {
+        let until = requester.2.min(Instant::now() + self.settings.wait);
+        let (_permit, session) = (self.permit(until).await.ok()?, self.session(requester, until).await.ok()?);
+        timeout_at(until, keystone::delete_application_credential(&session, user, id)).await.ok()?.ok()
+    }
+
     async fn session(&self, (token, request_id, _): Requester<'_>, until: Instant) -> Result<Session, Error> {
         Ok(self.own.with_guest_token(token.clone(), self.described(token, until).await?).with_request_id(request_id))
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use certificates::CertificateAuthority;
 use drivers_core::{DesiredCluster, Error, provision::Condition};
 use futures::future::join_all;
-use infrastructure::{Inspection, Kind, Role, spec::NodeId};
+use infrastructure::{Inspection, Kind, Role};
 use model::cluster::adoption::Need;
 use openstack_client::Collection;
 use serde_json::Value;
@@ -97,7 +97,7 @@ impl Step<'_> {
         if !inspection.is_transient || (rounds >= PATIENT_ROUNDS && !inspection.is_partial) {
             self.state.note(BALANCER, balancer.clone());
         }
-        let crowded = summary(inspection.on_one_host.iter().map(NodeId::name), ", ");
+        let crowded = summary(inspection.on_one_host.iter().filter_map(|id| self.state.slots.get(id)).map(Slot::name), ", ");
         self.state.note("warning.placement", (!crowded.is_empty()).then(|| format!("{crowded} run on one host; replace all but one")));
         self.state.note(model::cluster::change::DIVERGENCE, change::divergence(self.desired, &self.state));
         self.state.note("servers", self.state.lingering_server());

@@ -169,7 +169,7 @@ impl OpenStack {
     }
 
     async fn pass(&self, mark: &Mark, cluster: &DesiredCluster, edit: Edit<'_>) -> Result<Progress<Provisioned>, Error> {
-        let call = Box::pin(async { Step::load(self, mark.epoch, cluster).await?.run(mark, edit).await });
+        let call = Box::pin(async { Box::pin(Step::load(self, mark.epoch, cluster).await?.run(mark, edit)).await });
         Ok(match with_timeout(limit::PROVISION, "respond to one pass over the cluster's resources", call).await? {
             Progress::Done(state) => Progress::Done(require(describe::provisioned(cluster, &state))?),
             Progress::Working { poll_after } => Progress::Working { poll_after },

@@ -139,7 +139,7 @@ impl Step<'_> {
             staying: &Vec::from_iter(before.staying(&leaving).map(|slot| slot.id.clone())),
             has_served: before.masters().any(|slot| slot.boot == Boot::Up && leaving.contains(&slot.id)),
         };
-        let names = summary(leaving.iter().map(NodeId::name), ", ");
+        let names = summary(leaving.iter().filter_map(|id| self.state.slots.get(id)).map(Slot::name), ", ");
         let reviewed = Reconciler::new(&self.session, &self.cluster).review(retirement, &self.state.ledger).await;
         reviewed.map_err(|objection| match objection {
             Objection::Transient(reason) => Error::Busy { reason: format!("cannot give up {names} yet: {reason}"), retry_after: RETRY },

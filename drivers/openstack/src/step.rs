@@ -222,15 +222,6 @@ impl<'a> Step<'a> {
         let failure = |error| Error::from_openstack("failed to delete the load balancers of services", &error);
         let name = self.state.cloud_name(self.desired);
         let is_done = is_returned || (!has_servers && services::delete_load_balancers(&self.session, &name).await.map_err(failure)?);
-        if !is_done || self.state.head.settled_ms.is_none() {
-            return Ok(Progress::Working { poll_after });
-        }
-        if let Some(origin) = self.state.head.origin.as_mut() {
-            let kept = origin.delete_credential(&self.session).await;
-            origin.credential = None;
-            self.state.head.kept.splice(0..0, kept.map(|sentence| (mark.operation.to_string(), sentence)));
-            self.save().await?;
-        }
-        Ok(Progress::Done(()))
+        Ok(if is_done && self.state.head.settled_ms.is_some() { Progress::Done(()) } else { Progress::Working { poll_after } })
     }
 }

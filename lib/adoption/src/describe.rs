@@ -83,6 +83,7 @@ pub fn import_request(evidence: &Evidence, driver: Driver, originals: &Originals
             group.extend(measured.map(|(name, value)| (name.to_owned(), value)));
         }
         request.insert("implied_labels".to_owned(), json!(implied_labels(evidence)));
+        request.extend(originals.credential.clone().map(|id| ("application_credential_id".to_owned(), id.into())));
         request.insert("has_balancer".to_owned(), servers.balancer.is_some().into());
         (Description::Servers(Box::new(servers)), inheritance::key_pair(originals, "ca")?)
     };
@@ -135,7 +136,6 @@ fn servers(evidence: &Evidence, driver: Driver, originals: &Originals) -> Result
         host,
         port: cluster["controlPlaneEndpoint"]["port"].as_u64().and_then(|port| port.try_into().ok()).ok_or("the API has no port")?,
         cloud_name: required(&originals.cluster, if driver == Driver::CapiHelm { "/stack_id" } else { "/uuid" })?,
-        credential: inheritance::credential(originals),
         external_network: text(spec, "/externalNetwork/id").unwrap_or_default().to_owned(),
         network: required(status, "/network/id")?,
         subnet: required(status, "/network/subnets/0/id")?,

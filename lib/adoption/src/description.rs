@@ -39,8 +39,6 @@ pub struct Servers {
     pub port: u16,
     /// The name by which the cloud controller knows the cluster.
     pub cloud_name: String,
-    /// The application credential that the cloud controller uses.
-    pub credential: Option<Credential>,
     pub external_network: String,
     pub network: String,
     pub subnet: String,
@@ -59,13 +57,6 @@ pub struct Servers {
     pub groups: BTreeMap<String, NodeGroup>,
     pub kubeadm: Kubeadm,
     pub secrets: Secrets,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Credential {
-    pub user: String,
-    pub id: String,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     describe::{Originals, required},
-    description::{Credential, File, KeyPair, Kubeadm, Secrets},
+    description::{File, KeyPair, Kubeadm, Secrets},
     json::{items, text},
 };
 
@@ -44,10 +44,6 @@ fn pem(originals: &Originals, suffix: &str, key: &str) -> Result<String, String>
 
 pub(crate) fn key_pair(originals: &Originals, suffix: &str) -> Result<KeyPair, String> {
     Ok(KeyPair { certificate: pem(originals, suffix, "tls.crt")?, key: pem(originals, suffix, "tls.key")? })
-}
-
-pub(crate) fn credential(originals: &Originals) -> Option<Credential> {
-    Some(Credential { user: text(&originals.cluster, "/user_id")?.to_owned(), id: originals.credential.clone()? })
 }
 
 pub(crate) fn secrets(originals: &Originals) -> Result<Secrets, String> {

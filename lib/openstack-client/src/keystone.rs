@@ -77,3 +77,15 @@ pub async fn has_project(session: &Session, id: &str) -> Result<bool, Error> {
         status => Err(Error::Refused { service: Target::KEYSTONE.name.to_owned(), status: status.as_u16(), message: status.to_string() }),
     }
 }
+
+/// Deletes an application credential, unless it is gone.
+///
+/// # Errors
+/// Fails unless the session's user is `user` or an administrator.
+pub async fn delete_application_credential(session: &Session, user: &str, id: &str) -> Result<(), Error> {
+    let path = format!("/users/{}/application_credentials/{}", input::percent::encoded(user), input::percent::encoded(id));
+    match session.call(Target::KEYSTONE, Method::DELETE, &path, None).await {
+        Err(error) if error.status() != Some(404) => Err(error),
+        _ => Ok(()),
+    }
+}

@@ -20,6 +20,7 @@ const RESOURCE_SETS: &str = "/apis/addons.cluster.x-k8s.io/v1beta1";
 const APPS: &str = "/apis/apps/v1";
 const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
 const BUILT_IN: &str = "/api/v1";
+const SERVERS: (&str, &str) = ("/apis/infrastructure.cluster.x-k8s.io/v1alpha1", "openstackservers");
 const PAUSED: &str = "cluster.x-k8s.io/paused";
 /// The value of the Cluster's annotation once the members' records are the newer ones.
 const MANAGED: &str = "managed";
@@ -31,7 +32,7 @@ const KINDS: [(&str, &str); 20] = [
     (ADDONS, "manifests"),
     (RESOURCE_SETS, "clusterresourcesets"),
     (CORE, "machinehealthchecks"),
-    ("/apis/infrastructure.cluster.x-k8s.io/v1alpha1", "openstackservers"),
+    SERVERS,
     (INFRASTRUCTURE, "openstackmachines"),
     (BOOTSTRAP, "kubeadmconfigs"),
     (CORE, "machines"),
@@ -63,6 +64,11 @@ fn annotation(object: &Value) -> Option<&str> {
 
 pub(super) fn is_master(machine: &Value) -> bool {
     machine["metadata"]["labels"].get("cluster.x-k8s.io/control-plane").is_some()
+}
+
+/// Returns the name of a Machine's server, and of its two objects of the OpenStack provider.
+pub(super) fn server_name(machine: &Value) -> &str {
+    machine["spec"]["infrastructureRef"]["name"].as_str().unwrap_or(name_of(machine))
 }
 
 pub(super) fn node_of(machine: &Value) -> Option<&str> {
@@ -200,10 +206,18 @@ impl<'a> Controllers<'a> {
         self.patch((CORE, "clusters"), self.cluster(), json!({"spec": {"topology": {"workers": {"machineDeployments": groups}}}})).await
     }
 
+    /// Also deletes its two objects of the OpenStack provider, which would otherwise create the server's port again, and then leak it.
     pub(super) async fn delete_machine(&self, machine: &Value) -> Result<(), Error> {
-        self.management
-            .change(Method::DELETE, &format!("{}/{}", self.collection((CORE, "machines")), encoded(name_of(machine))), &Payload::Nothing)
-            .await
+        let server = server_name(machine);
+        for (kind, name) in [((CORE, "machines"), name_of(machine)), ((INFRASTRUCTURE, "openstackmachines"), server), (SERVERS, server)] {
+            self.management.change(Method::DELETE, &format!("{}/{}", self.collection(kind), encoded(name)), &Payload::Nothing).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the ID of the nodes' network.
+    pub(super) fn network(&self) -> Option<&str> {
+        of_kind(&self.objects, "OpenStackCluster").next()?["status"]["network"]["id"].as_str()
     }
 
     /// The Cluster comes last, so that its annotation shows that this was interrupted.

@@ -129,3 +129,13 @@ pub(crate) async fn advance(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, 
         &response.unwrap_or(AdoptionResponse { origin: Origin { stage: stage.word(), source: before.origin.source.clone() }, ..before }),
     )
 }
+
+/// Deletes the application credential of a cluster whose deletion has been accepted. Only its creator or an administrator may, so this
+/// takes the caller's token, as Magnum's drivers do.
+pub(super) async fn delete_credential(call: &Call<'_>, cluster: &Cluster) {
+    let Some(id) = cluster.adoption.as_ref().and_then(|adoption| adoption.credential.as_ref()) else { return };
+    let (user, lookups) = (&cluster.user_id, call.app.settings.lookups.as_ref());
+    if async { lookups?.delete_credential(call.requester(), user, id).await }.await.is_none() {
+        call.warn(&format!("the cluster's application credential {id} is kept; the user {user} or an administrator can delete it"));
+    }
+}

@@ -151,6 +151,10 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Either<Reply<Deleted<'stat
         };
         begun.push(operation.map(|operation| operation.id.uuid()));
     }
+    drop(reading);
+    for (cluster, _) in clusters.iter().zip(&begun).filter(|(_, operation)| operation.is_some()) {
+        Box::pin(super::adoption::delete_credential(call, cluster)).await;
+    }
     let rows = to_response(&clusters, |at| begun.get(at).copied().flatten());
     Ok(Either::Left(Reply::json(&Deleted { dry_run: false, clusters: rows })?.replayed(applied.replayed)))
 }

@@ -108,6 +108,7 @@ fn read(fields: &mut Fields) -> Request {
         backend_name: fields.required("stack_id"),
         implied_labels: fields.dictionary("implied_labels").or(Default::default()),
         has_balancer: fields.boolean("has_balancer").or(false),
+        credential: fields.optional_text("application_credential_id"),
         ..Adoption::default()
     };
     let status = if fields.required("status") == Status::CreateComplete.word() { Status::CreateComplete } else { Status::UpdateComplete };

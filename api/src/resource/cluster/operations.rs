@@ -405,7 +405,9 @@ pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<bool, Error> {
     }
     let expected_revision = call.bound_revision(cluster.revision)?;
     let command = ClusterDelete { id: cluster.id, expected_revision, operation: OperationId::new(call.uuid()), force };
-    Ok(call.write(Command::ClusterDelete(command)).await?.replayed)
+    let applied = call.write(Command::ClusterDelete(command)).await?;
+    Box::pin(super::adoption::delete_credential(call, &cluster)).await;
+    Ok(applied.replayed)
 }
 
 /// Reads the cluster after a write. Falls back to `before` if it has already been deleted.

@@ -98,8 +98,8 @@ fn of_servers(desired: &DesiredCluster, servers: &Servers) -> Result<State, Erro
     check_distinct(&state, &resources)?;
     state.head.initialized = true;
     state.ledger = Ledger::of_existing(&spec::of(&state, &config, desired), resources);
-    let (cloud_name, credential, first_own_serial) = (servers.cloud_name.clone(), servers.credential.clone(), state.ledger.next_serial());
-    (state.head.origin, state.config) = (Some(Origin { cloud_name, credential, first_own_serial, ..Origin::default() }), Some(config));
+    let (cloud_name, first_own_serial) = (servers.cloud_name.clone(), state.ledger.next_serial());
+    (state.head.origin, state.config) = (Some(Origin { cloud_name, first_own_serial, ..Origin::default() }), Some(config));
     Ok(state)
 }
 

@@ -13,12 +13,9 @@ pub(super) mod inherited;
 mod nodes;
 pub(super) mod stack;
 
-use adoption::description::{Credential, Stack};
+use adoption::description::Stack;
 use drivers_core::DesiredCluster;
-use http::Method;
-use input::percent::encoded;
 use model::cluster::adoption::{Need, Stage};
-use openstack_client::{Session, Target};
 use serde::{Deserialize, Serialize};
 
 /// The part of an adopted cluster's records that its deletion needs.
@@ -26,7 +23,6 @@ use serde::{Deserialize, Serialize};
 pub(super) struct Origin {
     /// The name by which the cloud controller knows the cluster.
     pub cloud_name: String,
-    pub credential: Option<Credential>,
     /// The serial of the first resource that was created here.
     pub first_own_serial: u64,
     pub stack: Option<Stack>,
@@ -41,15 +37,4 @@ pub(super) fn stage(desired: &DesiredCluster) -> Option<Stage> {
 
 pub(super) fn permits(desired: &DesiredCluster, need: Need) -> bool {
     stage(desired).is_none_or(|stage| stage.permits(need))
-}
-
-impl Origin {
-    /// Deletes the application credential of a deleted cluster. Only an administrator may, so this returns a sentence if it stays.
-    pub(super) async fn delete_credential(&self, session: &Session) -> Option<String> {
-        let Credential { user, id } = self.credential.as_ref()?;
-        let path = format!("/users/{}/application_credentials/{}", encoded(user), encoded(id));
-        let status = session.ask(Target::KEYSTONE, Method::DELETE, &path, None, &[]).await.map(|response| response.status.as_u16());
-        (!matches!(status, Ok(200..300 | 404)))
-            .then(|| format!("kept the application credential {id}, which the user {user} or an administrator can delete"))
-    }
 }

@@ -14,7 +14,6 @@ use crate::{
     context::{Abort, CommandResult, Context, done_to, refuse},
     event::EventDraft,
     ledger::{self, LedgerRow},
-    node,
     nodegroup::{self, DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup, ROLE_MASTER},
     operation::history,
     outcome::Class,
@@ -36,6 +35,7 @@ pub(crate) fn adopt(context: &mut Context<'_>, command: ClusterAdopt) -> Command
         operation: None,
         queued_operation: None,
         next_template_id: None,
+        observed: previous.as_ref().and_then(|previous| previous.observed.clone()).or(given.observed),
         adoption,
         ..given
     };
@@ -108,14 +108,10 @@ fn enter(context: &mut Context<'_>, cluster: &Cluster) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Deletes the records that describe the nodes.
+/// Deletes the records that the command replaces. The next poll updates those of the nodes.
 fn clear(context: &mut Context<'_>, cluster: &Cluster) -> Result<(), Fault> {
     for group in nodegroup::query::of_cluster(context.tables, cluster.id)? {
         nodegroup::apply::remove(context, cluster, &group)?;
-    }
-    for node in node::query::of_cluster(context.tables, cluster.id)? {
-        record::delete(context.tables, &node);
-        context.changes.push(Change::Node(node.id));
     }
     ledger::remove(context, cluster.id)
 }

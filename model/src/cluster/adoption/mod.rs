@@ -43,6 +43,9 @@ pub struct Adoption {
     /// Whether its API has a load balancer, whatever its spec says.
     #[prost(bool, tag = "5")]
     pub has_balancer: bool,
+    /// The ID of the creator's application credential, which its cloud controller uses.
+    #[prost(string, optional, tag = "6")]
+    pub credential: Option<String>,
 }
 
 /// The stage of an adoption.

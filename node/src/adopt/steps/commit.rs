@@ -52,6 +52,7 @@ impl Run<'_> {
                 controllers.revoke_access().await
             };
             self.act("delete the old controllers' credentials for the cloud and the cluster", revoke).await?;
+            self.clear_removed_workers(controllers).await?;
         }
         if stage != Some(Stage::Committed) {
             self.advance("let the members manage all of it", Stage::Committed).await?;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use adoption::Resource;
 use model::cluster::adoption::Stage;
-use openstack_client::nova;
 use serde_json::Value;
 
 use super::{Applied, Position};
@@ -74,12 +73,9 @@ impl Run<'_> {
         // The records of a cluster that was only held may be older than Cluster API's.
         if controllers.was_managed() {
             self.act("give Cluster API the present sizes", controllers.resize(&record.node_counts)).await?;
-            for machine in controllers.machines().filter(|machine| !controllers::is_master(machine)) {
-                let Some(server) = adoption::server_of(machine) else { continue };
-                if nova::server(&self.procedure.backend.cloud, server).await.map_err(|error| error.to_string())?.is_none() {
-                    let action = format!("delete the Machine {}, whose server is gone", name_of(machine));
-                    self.act(&action, controllers.delete_machine(machine)).await?;
-                }
+            for machine in self.clear_removed_workers(controllers).await? {
+                self.act(&format!("delete the Machine {}, whose server is gone", name_of(machine)), controllers.delete_machine(machine))
+                    .await?;
             }
         }
         if controllers.is_ours() {

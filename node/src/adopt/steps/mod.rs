@@ -11,10 +11,12 @@ mod go_back;
 mod take;
 
 use model::cluster::adoption::{HEAT, Stage};
+use openstack_client::{Collection, nova};
+use serde_json::Value;
 
 use super::{
     backend,
-    controllers::Controllers,
+    controllers::{self, Controllers},
     magnum_host::Rows,
     members::Record,
     procedure::{Run, Step},
@@ -73,6 +75,26 @@ impl Run<'_> {
 
     async fn require_controllers<'a>(&'a self, position: &'a Position) -> Result<Controllers<'a>, String> {
         self.controllers(position).await?.ok_or_else(|| format!("the management cluster has no Cluster {}", position.backend_name))
+    }
+
+    /// Returns the Machines of the workers whose servers are gone. If the OpenStack provider has resumed since, it has created their ports
+    /// again without recording them. Those are deleted, because they would block the deletion of the network.
+    async fn clear_removed_workers<'c>(&self, controllers: &'c Controllers<'_>) -> Result<Vec<&'c Value>, String> {
+        let (session, mut removed) = (&self.procedure.backend.cloud, Vec::new());
+        for machine in controllers.machines().filter(|machine| !controllers::is_master(machine)) {
+            let Some(server) = adoption::server_of(machine) else { continue };
+            if nova::server(session, server).await.map_err(|error| error.to_string())?.is_some() {
+                continue;
+            }
+            let name = format!("{}-0", controllers::server_name(machine));
+            let ports = Collection::PORTS.with(session, "name", &name).await.map_err(|error| error.to_string())?;
+            let is_unused = |port: &&Value| port["device_id"] == "" && controllers.network().is_some_and(|id| port["network_id"] == id);
+            for id in ports.iter().filter(is_unused).filter_map(|port| port["id"].as_str()) {
+                self.act(&format!("delete the unused port {name}"), Collection::PORTS.delete(session, id)).await?;
+            }
+            removed.push(machine);
+        }
+        Ok(removed)
     }
 
     async fn advance(&self, action: &str, stage: Stage) -> Result<(), String> {
