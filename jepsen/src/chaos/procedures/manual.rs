@@ -26,6 +26,7 @@ const LEFT_OUT: &[&str] = &[
     "operations.md#Load balancer",
     "drivers.md#How a driver is selected",
     // They change tenants' clusters.
+    "adoption.md",
     "drivers.md#Move the members",
     "drivers.md#CA rotation",
     // They only choose among procedures of the catalog.
