@@ -2,13 +2,14 @@
 //!
 //! A member that is not the owner, or holds no lease, returns a retryable error. The caller then looks up the owner again.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use drivers_core::{Engine, LogOptions, WorkloadName};
+use drivers_core::{DesiredCluster, Engine, LogOptions, WorkloadName};
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use model::{
     Command, MemberId,
+    cluster::adoption::Stage,
     command::Balance,
     container,
     id::{ClusterId, ContainerId, WorkloadId},
@@ -44,6 +45,7 @@ use crate::{
 
 /// Most moves listed in the response to a rebalance.
 const MAX_MOVES_SHOWN: u32 = 100;
+const RECORDS_POLL: Duration = Duration::from_millis(250);
 
 /// The conductor's handler of peer RPCs.
 #[derive(Debug)]
@@ -260,7 +262,30 @@ impl PeerService {
             let provisioner = self.shared.registry.provisioner(&desired)?;
             provisioner.upkeep().ok_or_else(|| desired.unsupported("resync a cluster"))?.survey(worker.epoch, &desired).await
         };
-        self.shared.caller(id, worker.epoch, "show").makes(survey).await.map_err(|error| to_refusal(&error))
+        let findings = self.shared.caller(id, worker.epoch, "show").makes(survey).await.map_err(|error| to_refusal(&error))?;
+        if desired.adoption.as_ref().is_some_and(|adoption| adoption.stage() == Stage::Held) && findings.notes.is_empty() {
+            self.await_node_records(&worker, &desired).await?;
+        }
+        Ok(findings)
+    }
+
+    /// A resize names nodes by their records, which only a poll makes for an adopted cluster.
+    async fn await_node_records(&self, worker: &WorkerHandle, desired: &DesiredCluster) -> Result<(), Refused> {
+        let listed = async { self.shared.registry.provisioner(desired)?.list_nodes(desired).await };
+        let listed = listed.await.map_err(|error| to_refusal(&error))?.unwrap_or_default();
+        let recorded = async {
+            loop {
+                let nodes =
+                    model::node::query::of_cluster(&*self.view().await?, desired.id).map_err(|fault| Refused::new(fault.to_string()))?;
+                let ids = BTreeSet::from_iter(nodes.iter().filter_map(|node| node.external_id.as_ref()));
+                if listed.iter().all(|node| ids.contains(&node.external_id)) {
+                    return Ok(());
+                }
+                worker.request_poll();
+                tokio::time::sleep(RECORDS_POLL).await;
+            }
+        };
+        timeout(self.shared.settings.live_read, recorded).await.map_err(|_| Refused::transient("its nodes have not been polled yet"))?
     }
 
     async fn join(&self, request: &JoinRequest) -> Result<JoinResponse, Refused> {

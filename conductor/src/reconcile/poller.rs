@@ -5,6 +5,7 @@
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use model::{
+    cluster::{Cluster, adoption::Stage},
     id::{ClusterId, OperationId},
     operation::{Kind, Operation, Subject},
     ownership::{self, Reason},
@@ -57,6 +58,8 @@ pub(crate) struct Poller {
     polled_for: Option<OperationId>,
     /// The revision of the provisioner's records that the cluster's last agreed with.
     agreed_revision: Option<u64>,
+    /// The stage of the cluster's adoption when its records were last read.
+    stage: Option<Stage>,
 }
 
 impl Poller {
@@ -77,6 +80,7 @@ impl Poller {
             inherited: true,
             polled_for: None,
             agreed_revision: None,
+            stage: None,
         }
     }
 
@@ -104,6 +108,14 @@ impl Poller {
     pub(crate) fn follow_hint(&mut self) {
         if self.handle.hinted() {
             self.schedule.hint(Instant::now(), Duration::from_millis(self.shared.rng.number() % SPREAD_MS));
+        }
+    }
+
+    /// Brings the next poll forward after a step of an adoption, because the health names its stage.
+    pub(crate) fn follow_stage(&mut self, cluster: &Cluster) {
+        let stage = cluster.adoption.as_ref().map(|adoption| adoption.stage());
+        if std::mem::replace(&mut self.stage, stage).is_some_and(|before| Some(before) != stage) {
+            self.schedule.hint(Instant::now(), Duration::ZERO);
         }
     }
 

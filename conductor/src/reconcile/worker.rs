@@ -301,6 +301,7 @@ impl Worker {
             return Ok(Some(Instant::now() + self.shared.jittered(self.shared.settings.resync)));
         }
         self.poller.follow_hint();
+        self.poller.follow_stage(&cluster_view.cluster);
         let requested = self.handle.take_poll_request();
         if requested || self.poller.due() <= Instant::now() {
             let slot = slot.or_else(|| self.shared.polls.try_acquire());

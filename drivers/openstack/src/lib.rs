@@ -360,6 +360,10 @@ impl Nodes for OpenStack {
         Ok(self.pass(mark, cluster, Edit::Nodes(edit)).await?.map(drop))
     }
 
+    async fn check_control(&self, cluster: &DesiredCluster) -> Result<(), Error> {
+        handover::check_control(&self.settings, cluster).await
+    }
+
     async fn replaces_masters(&self, cluster: &DesiredCluster) -> Result<bool, Error> {
         Ok(owner::read(cluster).await?.masters().count() >= MIN_MASTERS as usize)
     }

@@ -13,6 +13,7 @@ use secrets::Secret;
 
 use super::{
     Settings,
+    adopted::handover,
     caches::Caches,
     state::{Boot, HEAD, State, Token},
     user_data,
@@ -34,6 +35,7 @@ struct Stored {
 pub(super) struct Owner<'a> {
     store: &'a dyn LedgerStore,
     settings: &'a Settings,
+    desired: &'a DesiredCluster,
     cluster: ClusterId,
     epoch: u64,
     stored: Mutex<Stored>,
@@ -56,6 +58,7 @@ impl<'a> Owner<'a> {
         Ok(Self {
             store,
             settings,
+            desired,
             cluster: desired.id,
             epoch,
             stored: Mutex::new(Stored { state, rows, revision, tokens: BTreeMap::new() }),
@@ -118,6 +121,10 @@ impl infrastructure::Owner for Owner<'_> {
         let stored = self.stored();
         let inputs = stored.state.config.as_ref().zip(stored.tokens.get(&attempt).and_then(Secret::text));
         inputs.map(|(config, token)| user_data::render(self.settings, config, &format!("{}.{token}", self.cluster))).unwrap_or_default()
+    }
+
+    async fn may_write(&self) -> bool {
+        handover::is_final(self.desired) || Box::pin(handover::require_control(self.settings, self.desired, &self.state())).await.is_ok()
     }
 
     async fn commit(&self, changes: Vec<Change>) -> Result<Ledger, Error> {

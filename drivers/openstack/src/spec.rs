@@ -39,6 +39,7 @@ pub(super) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Sp
         balancer_address: state.head.balancer.fixed.clone().filter(|_| state.head.initialized).or(chosen),
         paused: state.slots.values().flat_map(paused).collect(),
         server_groups: policies.chain(inherited).collect(),
+        names: state.slots.values().filter_map(|slot| Some((slot.id.clone(), slot.inherited_name.clone()?))).collect(),
         nodes: state.slots.values().map(node).collect(),
     }
 }

@@ -107,10 +107,7 @@ impl<'a> Step<'a> {
 
     /// Saves the state, and makes one pass from it. Returns whether the next can build on that at once.
     pub(super) async fn pass(&mut self, purpose: Purpose) -> Result<bool, Error> {
-        // The ledger of a returned cluster has only the workers that were added here.
-        if adopted::stage(self.desired) != Some(Stage::Returned) || self.state.head.origin.is_some() {
-            self.require_control().await?;
-        }
+        self.require_control().await?;
         self.save().await?;
         let mut spec = self.state.config.is_some().then(|| self.spec_of(&self.state)).transpose()?;
         if let Some(spec) = spec.as_mut().filter(|_| purpose == Purpose::Upkeep) {

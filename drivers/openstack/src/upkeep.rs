@@ -68,9 +68,7 @@ impl OpenStack {
         if !adopted::permits(cluster, Need::Workers) {
             return Ok(Vec::new());
         }
-        if cluster.adoption.is_some() {
-            Box::pin(handover::require_control(&self.settings, cluster, &owner::read(cluster).await?)).await?;
-        }
+        Box::pin(handover::check_control(&self.settings, cluster)).await?;
         let round = Box::pin(async { Box::pin(Step::load(self, epoch, cluster).await?.make_round()).await });
         let result = limit::with_timeout(limit::PROVISION, "respond to a check for drift", round).await;
         let without_cloud = async {
@@ -106,7 +104,7 @@ impl Step<'_> {
         self.save().await?;
         let has_dropped = self.drop_unbuilt_masters().await;
         let (spec, rounds) = (self.spec_of(&self.state)?, self.state.head.upkeep.map_or(0, |upkeep| upkeep.rounds));
-        let inspection = Reconciler::new(&self.session, &self.cluster).repair(&spec, &self.state.ledger, self.now_ms).await;
+        let inspection = Reconciler::new(&self.session, &self.cluster).repair(&self.owner, &spec, &self.state.ledger, self.now_ms).await;
         if rounds.is_multiple_of(RETRY_ROUNDS) {
             self.state.change(self.now_ms, &Vec::from_iter(inspection.missing.iter().cloned().map(Change::Retry)))?;
         }

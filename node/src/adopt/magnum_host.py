@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import datetime
 import json
+import re
 from typing import TYPE_CHECKING, Any
 
 import magnum.conf
@@ -161,7 +162,7 @@ def discard(database: Database, request: Row) -> None:
             store.delete_cert(reference, resource_ref=request["uuid"], context=context)
         except Exception as error:
             # An interrupted call may have deleted it. Each store has its own exception for that.
-            if not any(words in f"{type(error).__name__} {error}".lower() for words in ("notfound", "not found", "no such file", "404")):
+            if not re.search(r"not ?found|no such file|\b404\b", f"{type(error).__name__} {error}", re.IGNORECASE):
                 raise
     database.drop_saved(request["uuid"])
 

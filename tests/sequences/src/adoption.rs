@@ -1,7 +1,7 @@
 //! The operator's steps of an adoption, as the members see them. The tests of `node` cover the command's other side.
 //!
 //! A step is a list of parts. The choices 1 and 2 leave out so many parts at its end, as if the command had been killed. The choices 3 to 5
-//! do the same as 0 to 2, and then kill the member.
+//! do the same as 0 to 2, and then kill the member. With an odd choice, the controllers resume in the middle of the next pass.
 
 use anyhow::{Result, bail, ensure};
 use serde_json::{Value, json};
@@ -55,7 +55,10 @@ impl Run {
         let (stage, is_paused) = (self.stage().await?, self.site.lock().is_controlled());
         let parts: &[Part] = match (action, stage) {
             (Action::ControllersResume, _) if can_resume => {
-                self.site.lock().set_paused(false);
+                match choice % 2 {
+                    0 => self.site.lock().set_paused(false),
+                    _ => self.site.lock().edit_adoption(|adoption| adoption.resumes_in_pass = true),
+                }
                 return Ok("done".to_owned());
             }
             (Action::Hold, None | Some(Stage::Held)) => &[Import],

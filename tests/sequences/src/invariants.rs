@@ -30,6 +30,7 @@ impl Run {
         is_sound
             && !is_impossible
             && site.is_controlled()
+            && !site.is_about_to_resume()
             && has_balancer
             && !matches!(action, Action::UpgradeToBroken | Action::BrokenOptions)
             && site.faults.iter().all(is_irrelevant)

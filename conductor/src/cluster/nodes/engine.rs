@@ -133,7 +133,12 @@ impl NodeChange<'_> {
         self.pacer.renew().await?;
         let mut emptied = None;
         loop {
-            let reason = match self.engine().await?.drain(self.mark, &requests).await {
+            let drained = match self.provisioner.require_nodes(self.desired)?.check_control(self.desired).await {
+                Ok(()) => self.engine().await?.drain(self.mark, &requests).await,
+                Err(held @ Error::Refused(_)) => return Err(held),
+                Err(unknown) => Err(unknown),
+            };
+            let reason = match drained {
                 Ok(Drain::Done) => return Ok(()),
                 Ok(Drain::Waiting(reason)) => reason,
                 Ok(Drain::Detaching(reason)) => {

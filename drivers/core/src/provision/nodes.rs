@@ -43,6 +43,11 @@ pub trait Nodes: Sync {
     /// Makes an edit. In a change, `cluster` is its target.
     async fn edit(&self, mark: &Mark, cluster: &DesiredCluster, edit: NodeEdit<'_>) -> Result<Progress<()>, Error>;
 
+    /// Fails with [`Error::Refused`] while another controller may be changing the cluster's nodes, and otherwise if that is unknown.
+    async fn check_control(&self, _cluster: &DesiredCluster) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Returns whether [`NodeEdit::Replace`] can replace a master of this cluster while the other masters keep their quorum.
     async fn replaces_masters(&self, _cluster: &DesiredCluster) -> Result<bool, Error> {
         Ok(false)

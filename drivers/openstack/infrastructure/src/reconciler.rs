@@ -41,6 +41,11 @@ pub trait Owner: Sync {
     /// long as that entry is live.
     fn user_data(&self, node: &NodeId, attempt: u64) -> String;
 
+    /// Asked right before each call that changes the cloud. A call without permission is left to a later pass.
+    fn may_write(&self) -> impl Future<Output = bool> + Send {
+        async { true }
+    }
+
     /// Applies the changes durably, and returns the new ledger. It must fail if another owner has taken over.
     fn commit(&self, changes: Vec<Change>) -> impl Future<Output = Result<Ledger, Self::Error>> + Send;
 }
@@ -85,7 +90,7 @@ impl<'a> Reconciler<'a> {
         let changed = actions.values().flatten().filter_map(|(serial, _)| Some(ledger.entry(*serial)?.role.kind())).collect();
         let perform = |(serial, action): (u64, Action)| async move {
             match ledger.entry(serial) {
-                Some(entry) if Instant::now() < deadline => self.perform(owner, spec, entry, &action).await,
+                Some(entry) if owner.may_write().await && Instant::now() < deadline => self.perform(owner, spec, entry, &action).await,
                 Some(_) if matches!(action, Action::Create(_)) => Outcome { changes: vec![Change::Forget(serial)], ..Outcome::default() },
                 _ => Outcome::default(),
             }
@@ -131,12 +136,16 @@ impl<'a> Reconciler<'a> {
     }
 
     /// Repairs rules, pool members, the router's interface and the targets of floating IPs, and nothing that has an entry.
-    pub async fn repair(&self, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Inspection {
+    pub async fn repair(&self, owner: &impl Owner, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Inspection {
         let observation = self.client.observe(ledger, BTreeMap::new(), false).await;
         let (actions, problems) = plan_repairs(spec, ledger, &observation, now_ms);
         let mut results: Vec<_> = problems.into_iter().map(Err).collect();
         for (serial, action) in actions {
             let Some(Entry { role, id: Some(id), .. }) = ledger.entry(serial) else { continue };
+            if !owner.may_write().await {
+                results.push(Err(Problem::of(role, "the cluster is held".to_owned())));
+                break;
+            }
             let result = self.client.change(role.kind(), id, &action).await;
             results.push(result.map(|()| role.clone()).map_err(|error| Problem::of(role, error.to_string())));
         }

@@ -33,6 +33,14 @@ pub struct Spec {
     pub server_groups: BTreeMap<String, String>,
     /// The nodes.
     pub nodes: BTreeMap<NodeId, Node>,
+    /// The names of those that were adopted, for messages.
+    pub names: BTreeMap<NodeId, String>,
+}
+
+impl Spec {
+    pub(crate) fn name_of(&self, node: &NodeId) -> String {
+        self.names.get(node).cloned().unwrap_or_else(|| node.name())
+    }
 }
 
 /// The nodes' network.

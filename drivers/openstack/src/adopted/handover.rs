@@ -39,12 +39,24 @@ async fn conflict(settings: &Settings, desired: &DesiredCluster, state: &State) 
     }))
 }
 
+/// Whether no other controller can get the cluster any more.
+pub(crate) fn is_final(desired: &DesiredCluster) -> bool {
+    stage(desired).is_none_or(|stage| stage == Stage::Committed)
+}
+
 /// Fails unless the owner may change the cluster now.
 pub(crate) async fn require_control(settings: &Settings, desired: &DesiredCluster, state: &State) -> Result<(), Error> {
     match stage(desired) {
+        // After `hand_back`, the ledger has only the workers that were added here.
+        Some(Stage::Returned) if state.head.origin.is_none() => Ok(()),
         Some(stage) if !stage.permits(Need::Workers) => Err(Error::Refused(format!("the cluster is {}: {}", stage.word(), stage.limits()))),
         _ => conflict(settings, desired, state).await?.map_or(Ok(()), |reason| Err(Error::Refused(reason))),
     }
+}
+
+/// As [`require_control`], for a caller that has not read the records.
+pub(crate) async fn check_control(settings: &Settings, desired: &DesiredCluster) -> Result<(), Error> {
+    if is_final(desired) { Ok(()) } else { require_control(settings, desired, &owner::read(desired).await?).await }
 }
 
 pub(crate) async fn obstacles(settings: &Settings, desired: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {

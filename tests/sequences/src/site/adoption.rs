@@ -30,6 +30,8 @@ pub(crate) struct Adoption {
     /// Whether the controllers are paused, and the masters' Nodes show it.
     pub is_paused: bool,
     pub has_credentials: bool,
+    /// Whether the pause ends when a pass next reads the ports, which is between its first check and its calls.
+    pub resumes_in_pass: bool,
     /// The time at which the members have last lost the right to write.
     lost_control: Option<Duration>,
 }
@@ -55,8 +57,15 @@ impl Site {
         self.set_endpoint(&cluster.virtual_ip);
         let volume = json!({"status": "available", "size": 1, "metadata": {"cinder.csi.openstack.org/cluster": MagnumCluster::RELEASE}});
         self.protected.push(("volumes", text(&self.cloud.resources.add("volumes", volume)["id"]).to_owned()));
-        self.adoption =
-            Some(Adoption { cluster, stage: Stage::Held, moves: 0, is_paused: false, has_credentials: true, lost_control: None });
+        self.adoption = Some(Adoption {
+            cluster,
+            stage: Stage::Held,
+            moves: 0,
+            is_paused: false,
+            has_credentials: true,
+            resumes_in_pass: false,
+            lost_control: None,
+        });
         for index in 0..masters + 2 {
             self.boot_machine(index < masters);
         }
@@ -92,6 +101,10 @@ impl Site {
         })
     }
 
+    pub(crate) fn is_about_to_resume(&self) -> bool {
+        self.adoption.as_ref().is_some_and(|adoption| adoption.resumes_in_pass && adoption.has_credentials)
+    }
+
     pub(crate) fn is_returning(&self) -> bool {
         matches!(self.stage(), Some(Stage::Returning | Stage::Returned))
     }
@@ -110,7 +123,7 @@ impl Site {
 
     /// The operator's command marks the masters after the pause, and Cluster API overwrites that when it resumes.
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
-        self.edit_adoption(|adoption| adoption.is_paused = is_paused);
+        self.edit_adoption(|adoption| (adoption.is_paused, adoption.resumes_in_pass) = (is_paused, false));
         let patch = json!({"metadata": {"annotations": {OWNER_ANNOTATION: if is_paused { "Jeroboam" } else { "KubeadmControlPlane" }}}});
         for path in Vec::from_iter(self.machines().iter().filter(|machine| machine.is_master).map(|master| node_path(&master.name))) {
             if self.kubernetes.get(&path).is_object() {
@@ -159,11 +172,17 @@ impl Site {
         Some(())
     }
 
-    /// Judges a write to the cloud when it is sent. A pass that has begun with the right to write may end.
-    pub(super) fn check_sole_writer(&mut self, call: &str) {
+    /// Judges a call to the cloud when it is sent. A pass may outlast its stage, but not the pause of Cluster API.
+    pub(super) fn check_sole_writer(&mut self, call: &str, changes: bool) {
         let Some(Adoption { stage, is_paused, lost_control, .. }) = self.adoption else { return };
+        if !changes {
+            if self.is_about_to_resume() && call.contains("/ports") {
+                self.set_paused(false);
+            }
+            return;
+        }
         let pass = if self.faults.contains(&Action::SlowCreates) { TIMEOUT + TICK } else { TICK };
-        let is_ending_pass = lost_control.is_some_and(|time| self.clock.elapsed() <= time + pass);
+        let is_ending_pass = is_paused && lost_control.is_some_and(|time| self.clock.elapsed() <= time + pass);
         let deletes = call.starts_with("DELETE") || call.ends_with("/action");
         if !(self.is_controlled() || is_ending_pass || (stage == Stage::Returned && deletes)) {
             let controllers = if is_paused { "paused" } else { "running" };

@@ -61,9 +61,7 @@ impl Transport for SharedSite {
         let (mut head, body) = request.into_parts();
         head.headers.insert("host", HeaderValue::from_static("cloud.test"));
         let request = CloudRequest::read(&head, &body).ok_or_else(|| Error::Settings(format!("{} is no part of the cloud", head.uri)))?;
-        if request.changes() {
-            self.lock().check_sole_writer(&request.line);
-        }
+        self.lock().check_sole_writer(&request.line, request.changes());
         let creates = head.method == "POST" && ["/servers", "/loadbalancers"].iter().any(|path| head.uri.path().ends_with(path));
         if creates && self.lock().faults.contains(&Action::SlowCreates) {
             let site = self.clone();

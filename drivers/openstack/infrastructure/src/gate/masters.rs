@@ -83,7 +83,7 @@ pub(crate) fn review(request: Retirement<'_>, ledger: &Ledger, observation: &Obs
     for node in successors.iter().filter(|node| is_serving && ledger.held(node).next().is_some()) {
         let built = ledger.live(&Role::Server((*node).clone()));
         if built.is_some() && !is_up(&read(built, observation)?) {
-            return Err(Objection::Final(format!("the new server of {} no longer runs", node.name())));
+            return Err(Objection::Final(format!("the new server of {} no longer runs", after.name_of(node))));
         }
     }
     for node in successors.iter().filter(|_| is_serving) {
@@ -93,7 +93,7 @@ pub(crate) fn review(request: Retirement<'_>, ledger: &Ledger, observation: &Obs
         if old.iter().any(is_up) && !is_up(&server(node)?) {
             return Err(Objection::Final(format!(
                 "the server of {} does not run, so etcd could lose its quorum; replace that master first",
-                node.name()
+                after.name_of(node)
             )));
         }
     }
@@ -158,7 +158,7 @@ pub(crate) fn balancer_objection<'a>(
         let Some(address) = read(ledger.live(&Role::Port(node.clone())), observation)?.and_then(|port| port.address.clone()) else {
             continue;
         };
-        let describe = |state: &str| format!("the member {address} of {} in the load balancer {id} {state}", node.name());
+        let describe = |state: &str| format!("the member {address} of {} in the load balancer {id} {state}", spec.name_of(node));
         let member = members.get(&(address.clone(), settings.port));
         match member.map(|member| &member.health) {
             _ if member.is_some_and(|member| member.is_disabled) => {

@@ -56,6 +56,7 @@ pub(crate) fn spec(workers: u64) -> Spec {
             is_virtual_ip: false,
             allowed_cidrs: vec!["192.0.2.0/24".to_owned()],
         }),
+        names: [].into(),
         server_groups: [("master".to_owned(), "soft-anti-affinity".to_owned())].into(),
         nodes: [].into(),
         balancer_address: None,
