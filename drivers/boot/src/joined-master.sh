@@ -139,6 +139,7 @@ boot() {
     daemon renewal renew_expiring_certificates
     [ ! -s "$folder/addons" ] || daemon addons keep_addons
     daemon settings follow_settings
+    [ "$POD_NETWORK" != built-in ] || daemon network sync_pod_routes
     finish_boot
     [ "$START" != snapshot ] || await 300 "the removal of the former masters" forget_other_masters
     [ "$START" = init ] || try_shared_objects || daemon shared-objects retry_shared_objects

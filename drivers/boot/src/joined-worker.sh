@@ -15,6 +15,17 @@ recertify() {
     same_signer || renew_kubelet_certificate "$(endpoint)"
 }
 
+# A service that starts before the kubelet, so that the node is ready as soon as it has a pod range.
+prepare_pod_routes() {
+    local end=$((SECONDS + 600))
+    create_overlay
+    until [ -e "$folder/joined" ] || [[ -s /etc/kubernetes/kubelet.conf && -s $kubelet_certificate ]]; do
+        [ "$SECONDS" -lt "$end" ] || return 1
+        sleep 0.2
+    done
+    watch_pod_ranges
+}
+
 boot() {
     # A large group must not flood an API server that is starting.
     local await_pause
@@ -26,6 +37,7 @@ boot() {
         write_kubeconfig "$folder/discovery.conf" "$(endpoint)" "$(credentials)"
         # In a new cluster, the first master is still booting.
         await "$([ "$START" = init ] && echo 1800 || echo 300)" "the API server" can_join
+        [ "$POD_NETWORK" != built-in ] || daemon network prepare_pod_routes
         run_kubeadm join --config "$folder/join.yaml"
         touch "$folder/joined"
     fi

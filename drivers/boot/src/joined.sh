@@ -65,8 +65,10 @@ begin_boot() {
 }
 
 finish_boot() {
-    [ "$POD_NETWORK" != built-in ] || daemon network sync_pod_routes
+    local was_ready=true
     cp "$folder/ca.crt" "$folder/followed.crt"
+    # The service's start would compete with the pod network's. A node that stays unready still needs it.
+    is_ready &>/dev/null || was_ready=false
     daemon rotation await_rotation
-    await 900 "the node's kubelet or pod network" is_ready
+    "$was_ready" || await 900 "the node's kubelet or pod network" is_ready
 }

@@ -67,11 +67,16 @@ route_to() {
     ip route replace "$3" via "fe80::$2" dev "$overlay"
 }
 
-# A service: systemd restarts it when the watch ends. The route of a removed node is replaced when its range is assigned again.
+# A service: systemd restarts it when the watch ends.
 sync_pod_routes() {
+    create_overlay
+    watch_pod_ranges
+}
+
+# The route of a removed node is replaced when its range is assigned again.
+watch_pod_ranges() {
     local node ranges range ipv6 addresses
     local line='{.metadata.name}|{.spec.podCIDRs[*]}|{.status.addresses[?(@.type=="InternalIP")].address}{"\n"}'
-    create_overlay
     kubectl --kubeconfig /etc/kubernetes/kubelet.conf get nodes --watch -o "jsonpath=$line" | while IFS='|' read -r node ranges addresses; do
         read -r range ipv6 <<<"$ranges"
         [[ $range == */* ]] || continue
