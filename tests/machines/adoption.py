@@ -271,6 +271,8 @@ def main(name: str = "", *steps: str) -> None:
     if name not in clusters or not STEPS.keys() >= set(steps):
         sys.exit(f"usage: adoption.py chart|topology [{'] ['.join(STEPS)}]")
     magnum.serve_images()
+    if name == "topology":
+        magnum.keep_adapting_containerd()
     subject = Subject(clusters[name])
     for step in steps or STEPS:
         print(step, flush=True)

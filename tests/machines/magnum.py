@@ -11,12 +11,14 @@ import json
 import os
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
 from keystoneauth1.exceptions import BadRequest, NotFound
+from openstack.exceptions import SDKException
 
 import registry
 from cloud import OUTSIDE, WORK, Cluster, Json, Tenant, eventually, log, machines, run
@@ -142,12 +144,28 @@ def adapt_containerd(server: str) -> None:
         machines("exec", server, "sh", "-c", script, stdin=original)
 
 
+def keep_adapting_containerd() -> None:
+    """Until the process ends, for each server that Cluster API adds."""
+
+    def adapt() -> None:
+        compute, adapted = Tenant(other.name).api.compute, set()
+        while True:
+            # A server may be booting or going away.
+            with suppress(AssertionError, SDKException):
+                for server in compute.servers(status="ACTIVE"):
+                    if server.id not in adapted and not server.name.startswith("jeroboam-"):
+                        booted = machines("exec", server.id, "find", "/var/lib/cloud", "-name", "boot-finished")
+                        adapt_containerd(server.id)
+                        adapted |= {server.id} if booted else set()
+            time.sleep(3)
+
+    threading.Thread(target=adapt, daemon=True).start()
+
+
 def create_topology() -> None:
     """magnum-cluster-api creates a cluster. It demands Calico, which has no image here, so our pod network runs beside that."""
 
     def has_nodes() -> bool:
-        for server in other.api.compute.servers(status="ACTIVE"):
-            adapt_containerd(server.id)
         topology.configure()
         # A request to a load balancer without members would take a minute.
         assert topology.objects("kubeadmcontrolplanes")[0]["status"].get("initialization", {}).get("controlPlaneInitialized")
@@ -157,6 +175,7 @@ def create_topology() -> None:
     labels = {"kube_tag": "v1.34.0", "keystone_auth_enabled": "false", "cinder_csi_enabled": "false", "manila_csi_enabled": "false"}
     # The driver's default, amphorav2, is a provider that the test cloud lacks.
     labels["octavia_provider"] = "amphora"
+    keep_adapting_containerd()
     topology.begin("k8s_cluster_api_ubuntu", labels)
     eventually("the nodes", has_nodes, 1200)
     topology.wait("CREATE_COMPLETE")

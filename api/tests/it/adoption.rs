@@ -239,6 +239,7 @@ async fn each_stage_permits_its_own_requests() {
         ("POST /actions/resize", json!({"nodegroup": "default-master", "node_count": 5})),
         ("POST /nodegroups", json!({"name": "extra"})),
         ("PATCH ", replace("/flavor_id", "large")),
+        ("PATCH /nodegroups/default-worker", replace("/max_node_count", 9)),
         ("PATCH /v1/certificates", Value::Null),
         ("DELETE ", Value::Null),
     ];

@@ -50,7 +50,9 @@ pub(crate) fn check_objects(evidence: &Evidence, report: &mut Report) {
         for finalizer in items(metadata, "/finalizers").iter().map(|finalizer| finalizer.as_str().unwrap_or_default()) {
             report.require(is_known(finalizer), Code::Controller, || format!("the {title} has the unknown finalizer {finalizer}"));
             if finalizer == JANITOR {
-                report.notes.push(format!("deleting the {title} makes the janitor delete the tenant's volumes and load balancers"));
+                report
+                    .notes
+                    .push(format!("never delete the {title} by hand: its janitor would delete the tenant's volumes and load balancers"));
             }
         }
         match text(object, "/kind") {

@@ -36,7 +36,7 @@ impl Code {
     /// Advice for the operator.
     pub fn remedy(self) -> &'static str {
         match self {
-            Self::Unreadable => "check that service and your permissions, and inspect again",
+            Self::Unreadable => "check the arguments, that service and your permissions, and try again",
             Self::Api => "run the command on a member's host, and let that host reach the cluster's API",
             Self::Driver => "check that --kubeconfig names this Magnum's management cluster",
             Self::Busy => "let the operation finish, or repair it through Magnum",

@@ -215,6 +215,21 @@ impl<'a> Controllers<'a> {
         Ok(())
     }
 
+    /// Returns the workers' Machines that have never had a Node and that the OpenStack provider has given up, each with its reason.
+    pub(super) async fn failed_machines(&self) -> Result<Vec<(&Value, String)>, Error> {
+        let mut failed = Vec::new();
+        let is_pending = |machine: &&Value| node_of(machine).is_none() && machine["metadata"]["deletionTimestamp"].is_null();
+        for machine in self.machines().filter(|machine| !is_master(machine)).filter(is_pending) {
+            let server = self.management.get(&format!("{}/{}", self.collection(SERVERS), encoded(server_name(machine)))).await?;
+            let Some(status) = server.map(|mut server| server["status"].take()).filter(|status| status["instanceState"] == "ERROR") else {
+                continue;
+            };
+            let reason = status["conditions"].as_array().into_iter().flatten().find_map(|condition| condition["message"].as_str());
+            failed.push((machine, format!("{:.300}", reason.unwrap_or("its server is in ERROR"))));
+        }
+        Ok(failed)
+    }
+
     /// Returns the ID of the nodes' network.
     pub(super) fn network(&self) -> Option<&str> {
         of_kind(&self.objects, "OpenStackCluster").next()?["status"]["network"]["id"].as_str()

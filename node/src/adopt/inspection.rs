@@ -17,6 +17,8 @@ use crate::{
     import::service::{Object, Service, text},
 };
 
+const MISSING: &str = "Magnum does not have it; if Jeroboam manages it already, `jeroboam cluster show` has its stage";
+
 /// The services that know a cluster.
 #[derive(Debug)]
 pub(crate) struct Sources {
@@ -61,6 +63,7 @@ impl Sources {
         };
         match groups {
             Ok(groups) => groups.into_iter().for_each(|group| evidence.add_group(&Value::Object(group))),
+            Err(error) if error.status() == Some(404) => fail(&mut evidence, Code::Unreadable, MISSING.to_owned()),
             Err(error) => fail(&mut evidence, Code::Unreadable, error.to_string()),
         }
         self.backend.read(&mut evidence).await;

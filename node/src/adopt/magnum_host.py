@@ -45,6 +45,8 @@ class Database:
 
     def __init__(self, connection: sql.Connection) -> None:
         self.connection = connection
+        if not sql.inspect(connection).has_table("cluster"):
+            raise Refusal("the configured database is not Magnum's; give --magnum-config")
         self.clusters, self.groups, self.templates = (
             sql.Table(name, sql.MetaData(), autoload_with=connection) for name in ("cluster", "nodegroup", "cluster_template")
         )

@@ -12,6 +12,7 @@ pub(crate) mod magnum_host;
 pub(crate) mod management;
 pub(crate) mod members;
 pub(crate) mod procedure;
+mod quota;
 mod steps;
 pub(crate) mod summary;
 mod workload;

@@ -77,15 +77,13 @@ pub(crate) async fn issue(call: &Call<'_>) -> Result<Reply<ExecCredential<'stati
     let cluster = allowed(call, &*view, call.param(0), role.rule)?;
     driver::require_maintenance(call, &cluster.driver, "issue short-lived credentials")?;
     // The owner binds the viewers' group once it may write, and a Heat stack has no binding for either.
-    if cluster
-        .adoption
-        .as_ref()
-        .is_some_and(|found| found.is_stack() || (role.name == VIEWER.name && !found.stage().permits(Need::Workers)))
-    {
-        return Err(Error::class(
-            Class::Conflict,
-            format!("this cluster of Magnum lacks the role {}; use a kubeconfig without a role", role.name),
-        ));
+    let remedy = match &cluster.adoption {
+        Some(adoption) if adoption.is_stack() => Some("use a kubeconfig without a role"),
+        Some(_) if role.name == VIEWER.name && !cluster.permits(Need::Workers) => Some("it gets that role once Jeroboam manages it"),
+        _ => None,
+    };
+    if let Some(remedy) = remedy {
+        return Err(Error::class(Class::Conflict, format!("this cluster of Magnum lacks the role {}; {remedy}", role.name)));
     }
     let secrets = secrets_of(&*view, &cluster)?;
     drop(view);

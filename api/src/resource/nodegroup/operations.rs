@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::{
     Class, Command, Fault, Page, Scope, View,
-    cluster::{self, Cluster, Status, change::Target},
+    cluster::{self, Cluster, Status, adoption::Need, change::Target},
     command::{NodeGroupCreate, NodeGroupDelete, NodeGroupUpdate},
     driver::{Setting, Subject},
     id::{NodeGroupId, OperationId},
@@ -306,6 +306,10 @@ async fn update_command(
         return change::command(call, view, cluster, target(view, cluster, previous, group)?, change::max_batch_size(call)?).await;
     }
     change::refuse_batch_size(call)?;
+    // Magnum would not get the new bounds, labels or taints with a cluster that is handed back.
+    if let Some(stage) = cluster.adoption.as_ref().map(|adoption| adoption.stage()).filter(|stage| !stage.permits(Need::Whole)) {
+        return Err(Error::class(Class::Conflict, format!("cluster {} is {}: {}", cluster.id, stage.word(), stage.limits())));
+    }
     let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default();
     let warning = if group == *previous { None } else { admission::relabel_group(call, cluster, &template.spec, &group)? };
     let (group, operation) = (NodeGroup { min_node_count, max_node_count, ..group }, OperationId::new(call.uuid()));

@@ -14,6 +14,7 @@ use crate::adopt::{
     management::name_of,
     members::Record,
     procedure::Run,
+    quota,
 };
 
 fn is_ready(node: &Value) -> bool {
@@ -22,6 +23,11 @@ fn is_ready(node: &Value) -> bool {
         .into_iter()
         .flatten()
         .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+}
+
+/// Returns the servers that no Machine has.
+fn added_servers<'a>(record: &'a Record, controllers: &Controllers<'_>) -> Vec<&'a String> {
+    record.servers.iter().filter(|id| controllers.machines().all(|machine| adoption::server_of(machine) != Some(id))).collect()
 }
 
 impl Run<'_> {
@@ -41,6 +47,12 @@ impl Run<'_> {
         };
         let mut sizes = BTreeMap::new();
         if let Some(record) = &position.record {
+            if self.procedure.is_plan && record.status.ends_with("_IN_PROGRESS") {
+                return Err("it has an operation in progress; wait for it, or cancel it".to_owned());
+            }
+            if let Some(controllers) = controllers.as_ref().filter(|_| record.stage() == Stage::Managed) {
+                self.check_quota(position, &added_servers(record, controllers)).await?;
+            }
             self.advance("stop the members from changing it", Stage::Returning).await?;
             // An operation may have ended since the first read.
             let newest = self.procedure.members.get(self.uuid).await?;
@@ -55,6 +67,18 @@ impl Run<'_> {
             self.act("put its rows back into Magnum's tables", self.procedure.magnum.restore(self.uuid, &sizes)).await?;
         }
         if position.record.is_some() { self.drop_records().await.map(|()| None) } else { Ok(None) }
+    }
+
+    /// Once the return has begun, neither Magnum nor the members would serve the tenant until Cluster API has its workers.
+    async fn check_quota(&self, position: &Position, added: &[&String]) -> Result<(), String> {
+        let project = position.rows.as_ref().and_then(|rows| rows.cluster["project_id"].as_str());
+        let Some(project) = project.filter(|_| !added.is_empty()) else { return Ok(()) };
+        match quota::shortage(&self.procedure.backend.cloud, project, added).await.map_err(|error| error.to_string())? {
+            Some(need) => {
+                Err(format!("the project's quota is too small: to replace the workers that were added here, Cluster API needs {need}"))
+            }
+            None => Ok(()),
+        }
     }
 
     pub(super) async fn has_stack(&self, position: &Position) -> Result<bool, String> {
@@ -88,8 +112,7 @@ impl Run<'_> {
     }
 
     async fn drain_added_workers(&self, position: &Position, record: &Record, controllers: &Controllers<'_>) -> Result<(), String> {
-        let is_added = |id: &&String| controllers.machines().all(|machine| adoption::server_of(machine) != Some(id));
-        let added = Vec::from_iter(record.servers.iter().filter(is_added));
+        let added = added_servers(record, controllers);
         if added.is_empty() {
             return Ok(());
         }
@@ -100,19 +123,26 @@ impl Run<'_> {
         if leaving.is_empty() {
             return Ok(());
         }
+        // Cluster API would try again only after its health check's half hour.
+        for (machine, reason) in controllers.failed_machines().await.map_err(|error| error.to_string())? {
+            self.act(&format!("delete the Machine {}, which has failed: {reason}", name_of(machine)), controllers.delete_machine(machine))
+                .await?;
+        }
         let missing = async || {
             let (controllers, nodes) = (self.require_controllers(position).await?, nodes().await?);
             let serves = |machine: &&Value| {
                 let has_node = nodes.iter().any(|node| controllers::node_of(machine) == Some(name_of(node)) && is_ready(node));
                 has_node && machine["metadata"]["deletionTimestamp"].is_null()
             };
+            let failed = controllers.failed_machines().await.map_err(|error| error.to_string())?;
+            let cause = failed.first().map(|(_, reason)| format!(", which has given up a server: {reason}")).unwrap_or_default();
             Ok(record.node_counts.keys().find_map(|group| {
                 let deployment = controllers.deployment(group)?;
                 let own = controllers
                     .machines()
                     .filter(|machine| machine["metadata"]["labels"]["cluster.x-k8s.io/deployment-name"] == name_of(deployment));
                 let (ready, wanted) = (own.filter(serves).count() as u64, deployment["spec"]["replicas"].as_u64()?);
-                (ready < wanted).then(|| format!("{group} has {ready} of {wanted} ready workers of Cluster API"))
+                (ready < wanted).then(|| format!("{group} has {ready} of {wanted} ready workers of Cluster API{cause}"))
             }))
         };
         self.act("wait for the workers of Cluster API", self.wait(missing)).await?;

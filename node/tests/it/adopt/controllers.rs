@@ -14,6 +14,8 @@ use testkit::backend::{
 use super::{list, read_recording, revive_spec};
 
 pub(super) const NAME: &str = MagnumCluster::RELEASE;
+/// The end of the name of a worker that got no server.
+pub(super) const FAILED_MACHINE: &str = "-failed";
 const NAMESPACE: &str = "magnum-demo";
 const MASTER: &str = "node-role.kubernetes.io/control-plane";
 const SYSTEM: &str = "/api/v1/namespaces/kube-system";
@@ -177,6 +179,19 @@ impl Controllers {
             self.add(object);
             self.register(&machine);
         }
+    }
+
+    /// Adds a Machine as the OpenStack provider leaves it after Nova has refused its server. Returns its path.
+    pub(super) fn add_failed_machine(&mut self) -> String {
+        let (mut machine, name) =
+            (self.management.get(&path("Machine", &self.cluster.machines[1].name[NAME.len()..])), format!("{NAME}{FAILED_MACHINE}"));
+        (machine["metadata"]["name"], machine["spec"]["infrastructureRef"]["name"]) = (json!(name), json!(name));
+        (machine["metadata"]["finalizers"], machine["spec"]["providerID"], machine["status"]) = (Value::Null, Value::Null, json!({}));
+        self.add(machine);
+        let status = json!({"instanceState": "ERROR", "conditions": [{"message": "Quota exceeded"}]});
+        let servers = format!("/apis/infrastructure.cluster.x-k8s.io/v1alpha1/namespaces/{NAMESPACE}/openstackservers");
+        self.management.set(&format!("{servers}/{name}"), json!({"status": status}));
+        path("Machine", FAILED_MACHINE)
     }
 
     pub(super) fn replicas(&self) -> Option<u64> {

@@ -31,7 +31,7 @@ use testkit::{
 };
 
 use super::{
-    controllers::{Controllers, Rows},
+    controllers::{Controllers, FAILED_MACHINE, Rows},
     write_kubeconfig,
 };
 use crate::{Member, jeroboam, member::block_on};
@@ -77,7 +77,7 @@ impl State {
     fn change(&mut self, line: String) -> Option<Interruption> {
         let credentials = Controllers::credentials();
         let removes = line.starts_with("management DELETE") && !line.ends_with(&credentials);
-        if removes && self.old.management.get(&credentials).is_object() {
+        if removes && !line.ends_with(FAILED_MACHINE) && self.old.management.get(&credentials).is_object() {
             self.violations.push(format!("{line}, while the controllers have their credentials"));
         }
         let earlier = self.changes.iter().filter(|other| **other == line).count();
@@ -261,6 +261,11 @@ impl Handover {
             fits(&answer)
         }));
         assert!(result.is_ok(), "{result:?}: {last}");
+    }
+
+    pub(super) fn plan_deletion(&self, cluster: &str) -> Output {
+        let url = format!("http://{}", self.front.member);
+        jeroboam(&["cluster", "delete", cluster, "--plan"]).envs([("JEROBOAM_URL", url.as_str()), ("OS_TOKEN", "secret")]).output().unwrap()
     }
 
     /// Runs `jeroboam adopt` once, and checks that it has broken no rule.

@@ -66,6 +66,8 @@ impl Handover {
         let resized = self.send(&format!("POST /v1/clusters/{UUID}/actions/resize"), &json!({"node_count": 3}));
         assert_eq!(resized.status, 202, "{}", resized.body);
         self.until(&format!("GET /v1/jeroboam/adoptions/{UUID}"), &Value::Null, |answer| answer.body["servers"][3].is_string());
+        let plan = self.run(&format!("go-back --plan {UUID}"));
+        assert!(plan.status.code() == Some(6) && String::from_utf8_lossy(&plan.stdout).contains("operation in progress"), "{plan:?}");
         let server = self.resources("servers").pop().unwrap();
         let port = self.resources("ports").into_iter().find(|port| port["device_id"] == server["id"]).unwrap();
         let join = json!({"token": join_token(&server), "claim": server["id"], "kubeadm_version": "v1.34.0"});
@@ -96,6 +98,11 @@ fn manage_and_go_back_resume_after_each_change() {
     assert_eq!((site.stage(), site.cloud_changes()), (json!("managed"), Vec::new()));
 
     site.add_worker();
+    site.state().old.backend.cloud(|cloud| cloud.quotas.insert("servers", 4));
+    let refused = site.run(&format!("go-back {UUID}"));
+    assert!(String::from_utf8_lossy(&refused.stdout).contains("Cluster API needs 1 instances (0 available)"), "{refused:?}");
+    assert_eq!(site.stage(), "managed");
+    site.state().old.backend.cloud(|cloud| cloud.quotas.clear());
     let changes = site.complete("go-back", &[Kill]);
     assert_includes(&changes, &["members returning", "/machinedeployments/", "/eviction", "cluster DELETE", "restore", "members returned"]);
     site.until(&format!("GET /v1/clusters/{UUID}"), &Value::Null, |answer| answer.status == 404);
@@ -121,6 +128,8 @@ fn commit_needs_paused_controllers_and_resumes_after_each_change() {
     let foreign = site.state().old.foreign_objects();
     refuses("commit --yes", "it is not managed");
     said(&site.run("manage chart"));
+    let plan = site.plan_deletion(UUID);
+    assert!(!plan.status.success() && String::from_utf8_lossy(&plan.stderr).contains("is managed, and cannot be deleted"), "{plan:?}");
     site.state().old.resume();
     refuses("commit --yes", &format!("the Cluster {NAME} is not paused"));
     said(&site.run("manage chart"));
@@ -129,6 +138,18 @@ fn commit_needs_paused_controllers_and_resumes_after_each_change() {
     assert_includes(&changes, &["members committing", "-cloud-credentials", "members committed", "/openstackclusters/", "Magnum discard"]);
     assert_eq!((site.stage(), site.cloud_changes()), (json!("committed"), Vec::new()));
     refuses("go-back", "which is final");
+    assert!(said(&site.plan_deletion(UUID)).contains("would be deleted"));
     let old = &site.state().old;
     assert_eq!((old.rows, old.objects(), old.foreign_objects()), (Rows::Discarded, Vec::new(), foreign));
+}
+
+#[test]
+fn go_back_replaces_a_machine_that_cluster_api_has_given_up() {
+    let mut site = Handover::new();
+    said(&site.run("manage chart"));
+    site.add_worker();
+    let machine = site.state().old.add_failed_machine();
+    assert!(said(&site.run("go-back --plan chart")).contains("which has failed: Quota exceeded"));
+    said(&site.run("go-back chart"));
+    assert_eq!(site.state().old.management.get(&machine), Value::Null);
 }
