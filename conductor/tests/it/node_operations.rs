@@ -305,6 +305,16 @@ async fn a_new_worker_that_does_not_join_costs_no_old_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_worker_that_is_not_initialized_costs_no_old_one() {
+    let cluster = Cluster::new(1, &IMPATIENT).await;
+    cluster.fleet(|fleet| (fleet.profile.in_place, fleet.uninitialized) = (false, Some("worker-2".to_owned())));
+    let (upgrade, reason) = (cluster.upgrade("new").await, ["the cloud controller has not initialized node worker-2"]);
+    cluster.fails(upgrade, &reason).await;
+    cluster.fails(cluster.retry(upgrade).await, &reason).await;
+    assert_eq!(cluster.events(), format!("{}, add worker-2", rebuilt("master-0")));
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_worker_is_upgraded_while_a_master_is_down() {
     let cluster = Cluster::new(3, &IMPATIENT).await;
     let upgrade = cluster.upgrade("new").await;

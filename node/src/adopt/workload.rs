@@ -26,6 +26,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 const FIELDS: Fields = Fields::new(&[
+    &["taints", "key"],
     &["metadata", "name", "annotations", OWNER_ANNOTATION, "spec", "providerID"],
     &["status", "conditions", "type", "nodeInfo", "kubeletVersion"],
 ]);

@@ -114,10 +114,12 @@ impl NodeChange<'_> {
         self.await_no(goal, OnOutage::Repair, problem).await.map(drop)
     }
 
-    /// Waits until these nodes are ready.
+    /// Waits until these nodes can take the workloads of others.
     pub(super) async fn await_ready(&mut self, listed: &[ObservedNode], nodes: &[ObservedNode]) -> Result<(), Error> {
         if !nodes.is_empty() {
-            self.await_no(ready_goal(nodes), OnOutage::Wait, |report| survey::not_up(listed, nodes, report, true)).await?;
+            let problem =
+                |report: &NodeReport| survey::not_up(listed, nodes, report, true).or_else(|| survey::not_initialized(nodes, report));
+            self.await_no(ready_goal(nodes), OnOutage::Wait, problem).await?;
         }
         Ok(())
     }

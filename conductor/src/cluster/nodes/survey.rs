@@ -164,6 +164,12 @@ pub(super) fn not_up(listed: &[ObservedNode], nodes: &[ObservedNode], report: &N
     })
 }
 
+/// Names a worker among `nodes` that could not take the pods of a drained one, although it is ready.
+pub(super) fn not_initialized(nodes: &[ObservedNode], report: &NodeReport) -> Option<String> {
+    let waits = |node: &&ObservedNode| !node.master && report.nodes.iter().any(|known| known.name == node.name && known.is_uninitialized);
+    nodes.iter().find(waits).map(|node| format!("the cloud controller has not initialized node {}", node.name))
+}
+
 /// Returns the engine's nodes that have no server. One that is ready may have been joined by the tenant, and stays unless we removed it.
 pub(super) fn to_delete<'a>(listed: &[ObservedNode], batch: &[Machine], report: &'a NodeReport) -> Vec<&'a EngineNode> {
     let comparable = shares_names(listed, report);

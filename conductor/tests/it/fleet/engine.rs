@@ -49,6 +49,7 @@ impl Fleet {
             name: name.clone(),
             address: None,
             ready: object.heard.elapsed() < GRACE,
+            is_uninitialized: self.uninitialized.as_ref() == Some(name),
             cordon: object.cordon.clone().map(|(server, boot)| Cordon { server, restarted: boot != object.boot }),
         };
         Ok(NodeReport { api_problem: None, nodes: self.objects.iter().map(node).collect() })

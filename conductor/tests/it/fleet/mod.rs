@@ -124,6 +124,8 @@ pub(crate) struct Fleet {
     image: Option<String>,
     /// An image on which only masters boot.
     pub(crate) broken_for_workers: Option<String>,
+    /// A node that the cloud controller does not initialize.
+    pub(crate) uninitialized: Option<String>,
     /// Whether new workers never boot.
     pub(crate) boots_fail: bool,
     /// Whether the cloud refuses new servers.

@@ -22,6 +22,8 @@ pub struct EngineNode {
     pub address: Option<String>,
     /// Whether the node is ready, cordoned or not.
     pub ready: bool,
+    /// Whether it takes no workload until a cloud controller has initialized it.
+    pub is_uninitialized: bool,
     /// Set from [`Engine::drain`](super::Engine::drain) until [`Engine::uncordon`](super::Engine::uncordon).
     pub cordon: Option<Cordon>,
 }
@@ -76,8 +78,13 @@ pub enum Drain {
 impl From<ObservedEngine> for NodeReport {
     fn from(observed: ObservedEngine) -> Self {
         let nodes = observed.nodes.into_iter();
-        let nodes =
-            nodes.map(|node| EngineNode { id: node.external_id, name: node.name, address: node.address, ready: node.ready, cordon: None });
+        let nodes = nodes.map(|node| EngineNode {
+            id: node.external_id,
+            name: node.name,
+            address: node.address,
+            ready: node.ready,
+            ..EngineNode::default()
+        });
         Self { api_problem: None, nodes: nodes.collect() }
     }
 }

@@ -32,7 +32,7 @@ const PODS: &str = "jeroboam.drain-pods";
 const MAX_ATTEMPTS: u32 = 5;
 const CORDON: &[&str] = &[ANNOTATION, "spec", "unschedulable", "nodeInfo", "bootID", "machineID"];
 /// The fields that [`engine_node`] needs.
-pub(super) const LISTED: Fields = Fields::new(&[Metadata::FIELDS, observe::CONDITIONS, observe::NODE_DETAILS, CORDON]);
+pub(super) const LISTED: Fields = Fields::new(&[Metadata::FIELDS, observe::CONDITIONS, observe::NODE_DETAILS, CORDON, &["taints", "key"]]);
 /// The fields that a drain needs. [`PODS`] must not be cut.
 const DRAINED: Fields =
     Fields { names: &[Metadata::FIELDS, observe::CONDITIONS, CORDON, &[PODS, "volumesAttached", "volumesInUse"]], max_text: 96 << 10 };
@@ -70,7 +70,14 @@ fn path(name: &str) -> String {
 pub(super) fn engine_node(node: &Value) -> EngineNode {
     let observed = observe::node(node);
     let cordon = Record::of(node).map(|record| Cordon { restarted: record.boot != boot(node), server: record.server });
-    EngineNode { id: observed.external_id, name: observed.name, address: observed.address, ready: observed.ready, cordon }
+    EngineNode {
+        id: observed.external_id,
+        name: observed.name,
+        address: observed.address,
+        ready: observed.ready,
+        is_uninitialized: observe::is_uninitialized(node),
+        cordon,
+    }
 }
 
 /// Fetches a node for a drain.

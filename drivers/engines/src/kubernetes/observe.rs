@@ -75,6 +75,11 @@ pub(super) fn shortened(text: &str) -> String {
     text.chars().take(MAX_REASON).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
 }
 
+/// Whether a Node has the taint that a cloud controller removes. Its condition `Ready` does not show that.
+pub fn is_uninitialized(node: &Value) -> bool {
+    node["spec"]["taints"].as_array().into_iter().flatten().any(|taint| taint["key"] == "node.cloudprovider.kubernetes.io/uninitialized")
+}
+
 /// Reads a Node.
 pub fn node(node: &Value) -> ObservedNode {
     let labels = node.pointer("/metadata/labels");

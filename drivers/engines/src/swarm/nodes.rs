@@ -42,6 +42,7 @@ fn engine_node(node: &Node) -> EngineNode {
         name: node.description.as_ref().and_then(|description| description.hostname.clone()).unwrap_or_default(),
         address: status.and_then(|status| status.addr.clone()).filter(|address| !address.is_empty()),
         ready: status.and_then(|status| status.state) == Some(NodeState::READY),
+        is_uninitialized: false,
         cordon: record(node).map(|record| Cordon { server: record.server, restarted: true }),
     }
 }

@@ -51,6 +51,16 @@ async fn n1(engine: &Arc<dyn Engine>) -> EngineNode {
 }
 
 #[tokio::test]
+async fn only_the_cloud_controllers_taint_marks_a_node_as_uninitialized() {
+    let fake = start();
+    let engine = engine(&fake.listener.url());
+    for (key, expected) in [("dedicated", false), ("node.cloudprovider.kubernetes.io/uninitialized", true)] {
+        fake.with(|api| api.patch(N1, &json!({"spec": {"taints": [{"key": key, "effect": "NoSchedule"}]}})));
+        assert_eq!(n1(&engine).await.is_uninitialized, expected);
+    }
+}
+
+#[tokio::test]
 async fn a_drain_waits_for_the_budget_and_then_for_the_termination() {
     let fake = start();
     let engine = engine(&fake.listener.url());

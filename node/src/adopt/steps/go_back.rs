@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use adoption::Resource;
+use drivers_engines::kubernetes::observe::is_uninitialized;
 use model::cluster::adoption::Stage;
 use serde_json::Value;
 
@@ -131,7 +132,9 @@ impl Run<'_> {
         let missing = async || {
             let (controllers, nodes) = (self.require_controllers(position).await?, nodes().await?);
             let serves = |machine: &&Value| {
-                let has_node = nodes.iter().any(|node| controllers::node_of(machine) == Some(name_of(node)) && is_ready(node));
+                let has_node = nodes
+                    .iter()
+                    .any(|node| controllers::node_of(machine) == Some(name_of(node)) && is_ready(node) && !is_uninitialized(node));
                 has_node && machine["metadata"]["deletionTimestamp"].is_null()
             };
             let failed = controllers.failed_machines().await.map_err(|error| error.to_string())?;
