@@ -2,7 +2,7 @@
 
 usage: cargo xtask machines in env TEST_CLOUD_DRIVER=openstack python tests/machines/compare_magnum.py operations [ROUNDS] | rest [SECONDS]
 
-The members and `cargo xtask machines magnum` must run, without clusters. docs/reference/benchmarks.md describes the method.
+The members and `cargo xtask machines magnum` must run, without other clusters. docs/reference/benchmarks.md describes the method.
 """
 
 import json
@@ -78,7 +78,9 @@ def memory_mib(pids: list[int]) -> float:
     total = 0.0
     for pid in pids:
         total += int(Path(f"/proc/{pid}/smaps_rollup").read_text().partition("\nPss:")[2].split()[0]) / 1024
-        total += memory_mib([int(child) for task in Path(f"/proc/{pid}/task").iterdir() for child in (task / "children").read_text().split()])
+        total += memory_mib(
+            [int(child) for task in Path(f"/proc/{pid}/task").iterdir() for child in (task / "children").read_text().split()]
+        )
     return total
 
 
@@ -168,9 +170,12 @@ class Contender:
         began, old = time.time(), {node["metadata"]["uid"] for node in self.cluster.get("nodes")["items"]}
         failed = eventually("the Node to fail", lambda: failure_time(self.cluster.get("node", newest)))
         eventually("the new Node", lambda: {node["metadata"]["uid"] for node in self.cluster.get("nodes")["items"]} - old, 1200)
-        has_stayed = any(node["metadata"]["name"] == newest and node["metadata"]["uid"] in old for node in self.cluster.get("nodes")["items"])
+        has_stayed = any(
+            node["metadata"]["name"] == newest and node["metadata"]["uid"] in old for node in self.cluster.get("nodes")["items"]
+        )
         ready = self.wait_for_nodes(3, newest if has_stayed else None)
-        log(f"{self.name}: the Node failed after {failed - began:.0f} s, and its successor was ready {ready - failed - HEALING_DELAY_S:.0f} s after the delay")
+        replacement = ready - failed - HEALING_DELAY_S
+        log(f"{self.name}: the Node failed after {failed - began:.0f} s, and its successor was ready {replacement:.0f} s after the delay")
         self.settle(3)
         return ready - began
 
@@ -204,7 +209,7 @@ class Magnum(Contender):
     agents = ("cluster-api-provider-openstack", "magnum", "python-httpx")
 
     def __init__(self) -> None:
-        super().__init__(magnum.MagnumCluster(Tenant("demo", magnum.URL), "peer"))
+        super().__init__(magnum.chart)
         self.fields = {"driver": "k8s_capi_helm_v1", "network_driver": "calico"}
 
     def prepare_healing(self) -> None:
@@ -287,10 +292,10 @@ def count_requests(seconds: int) -> Counter[str]:
 
 
 def rest(contenders: list[Contender], results: Results, seconds: int = 3600) -> None:
-    """An hour includes each product's slowest timer."""
-    for contender in contenders:
+    """An hour includes each product's slowest timer. A cluster that `magnum.py` has created is used, and stays."""
+    lacking = [contender for contender in contenders if not contender.cluster.exists()]
+    for contender in lacking:
         contender.create()
-    contenders[-1].cluster.wait_healthy()
     time.sleep(90)
     counts = count_requests(seconds)
     for agent, count in counts.most_common():
@@ -298,7 +303,7 @@ def rest(contenders: list[Contender], results: Results, seconds: int = 3600) -> 
     for contender in contenders:
         results["requests"][contender.name].append(sum(count for agent, count in counts.items() if agent.startswith(contender.agents)))
         results["memory MiB"][contender.name].append(memory_mib(contender.pids()))
-    for contender in contenders:
+    for contender in lacking:
         contender.delete()
 
 

@@ -135,17 +135,17 @@ def delete_chart() -> None:
 
 
 def adapt_containerd(server: str) -> None:
-    """magnum-cluster-api overwrites the image's configuration, which names the test cloud's pause image, mirrors and limits."""
+    """Adds the mirror for the cloud controller. magnum-cluster-api also overwrites the image's pause image and limits."""
     config, mirror = "/etc/containerd/config.toml", "/etc/containerd/certs.d/registry.k8s.io"
     original = Path(os.environ["TEST_CLOUD_HOME"], "images/kubernetes", config[1:]).read_text()
     hosts = f'[host."http://{OUTSIDE}:{registry.PORT}"]'
-    script = f"cat >{config}; mkdir -p {mirror}; echo '{hosts}' >{mirror}/hosts.toml; systemctl restart containerd"
+    machines("exec", server, "sh", "-c", f"mkdir -p {mirror}; echo '{hosts}' >{mirror}/hosts.toml")
     if machines("exec", server, "cat", config) != original.strip():
-        machines("exec", server, "sh", "-c", script, stdin=original)
+        machines("exec", server, "sh", "-c", f"cat >{config}; systemctl restart containerd", stdin=original)
 
 
 def keep_adapting_containerd() -> None:
-    """Until the process ends, for each server that Cluster API adds."""
+    """Until the process ends, for each new server of the cluster `topology`."""
 
     def adapt() -> None:
         compute, adapted = Tenant(other.name).api.compute, set()
@@ -153,7 +153,7 @@ def keep_adapting_containerd() -> None:
             # A server may be booting or going away.
             with suppress(AssertionError, SDKException):
                 for server in compute.servers(status="ACTIVE"):
-                    if server.id not in adapted and not server.name.startswith("jeroboam-"):
+                    if server.id not in adapted:
                         booted = machines("exec", server.id, "find", "/var/lib/cloud", "-name", "boot-finished")
                         adapt_containerd(server.id)
                         adapted |= {server.id} if booted else set()
