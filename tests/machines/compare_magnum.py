@@ -242,6 +242,9 @@ class Jeroboam(Contender):
         values = {"image": {"repository": f"{mirror}/{magnum.CLOUD_CONTROLLER}"}}
         (catalog := WORK / "catalog.yaml").write_text(json.dumps({"addons": {"cloud-controller": entry | {"values": values}}}))
         configure_members(with_openstack=True, catalog=catalog)
+        # A read is repeated until the load balancer has found the restarted members.
+        self.cluster.exists()
+        time.sleep(5)
         labels = {"cloud_provider_enabled": "true", "auto_healing_enabled": "true", "auto_healing_after": str(HEALING_DELAY_S)}
         # As with Magnum's driver, only the load balancer gets a floating IP.
         labels["master_lb_floating_ip_enabled"] = "true"

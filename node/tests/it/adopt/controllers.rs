@@ -189,8 +189,7 @@ impl Controllers {
         (machine["metadata"]["finalizers"], machine["spec"]["providerID"], machine["status"]) = (Value::Null, Value::Null, json!({}));
         self.add(machine);
         let status = json!({"instanceState": "ERROR", "conditions": [{"message": "Quota exceeded"}]});
-        let servers = format!("/apis/infrastructure.cluster.x-k8s.io/v1alpha1/namespaces/{NAMESPACE}/openstackservers");
-        self.management.set(&format!("{servers}/{name}"), json!({"status": status}));
+        self.add(object("OpenStackServer", &name, json!({"status": status})));
         path("Machine", FAILED_MACHINE)
     }
 

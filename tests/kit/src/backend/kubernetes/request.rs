@@ -50,6 +50,7 @@ const RESOURCES: &[Resource] = &[
     Resource { api_version: INFRASTRUCTURE, kind: "OpenStackCluster", plural: "openstackclusters" },
     Resource { api_version: INFRASTRUCTURE, kind: "OpenStackMachine", plural: "openstackmachines" },
     Resource { api_version: INFRASTRUCTURE, kind: "OpenStackMachineTemplate", plural: "openstackmachinetemplates" },
+    Resource { api_version: "infrastructure.cluster.x-k8s.io/v1alpha1", kind: "OpenStackServer", plural: "openstackservers" },
 ];
 
 impl Resource {
