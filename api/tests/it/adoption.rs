@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{Command, command::MemberStarted, member};
+use model::{Command, cluster::adoption::Stage, command::MemberStarted, member};
 use raft::Consistency;
 use serde_json::{Value, json};
 use testkit::backend::{
@@ -170,7 +170,9 @@ async fn a_held_cluster_keeps_its_identity_and_its_ca() {
         assert_eq!(shown[field], request[field], "{field}");
     }
     assert_eq!(shown["api_address"], format!("https://{}:6443", magnum.host));
-    assert_eq!((&shown["adoption"], &shown["labels"]), (&json!({"stage": "held", "source": "magnum-capi-helm"}), &json!({})));
+    let refusal = format!("cluster {} is held: {}", shown["uuid"].as_str().unwrap(), Stage::Held.limits());
+    assert_eq!(shown["adoption"], json!({"stage": "held", "source": "magnum-capi-helm", "deletion_refusal": refusal}));
+    assert_eq!(shown["labels"], json!({}));
     let workers = site.get(&format!("{CLUSTER}/nodegroups/default-worker"), "other").await.is(200).json();
     assert_eq!(workers["uuid"], request["nodegroups"][1]["uuid"]);
     for rest in ["", "/resources", "/operations", "/nodes"] {

@@ -223,10 +223,9 @@ impl Delete {
         let found = client.api.send(&Request::get(&[CLUSTERS, &self.target.cluster])?)?;
         // The API has no dry run for the deletion of one cluster.
         if self.plan {
-            let stage = &found.body["adoption"]["stage"];
-            if stage.as_str().is_some_and(|stage| !["committed", "deletable"].contains(&stage)) {
-                let stage = render::inline(stage);
-                return Err(Error::Refused(format!("the cluster is {stage}, and cannot be deleted until its adoption has been committed")));
+            let refusal = &found.body["adoption"]["deletion_refusal"];
+            if refusal.is_string() {
+                return Err(Error::Refused(render::inline(refusal)));
             }
             let table = render::list(std::slice::from_ref(&found.body), &COLUMNS);
             let text = format!("{table}\nThis cluster would be deleted, with its containers and snapshots.\nNothing was changed.\n");

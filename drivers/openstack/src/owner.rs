@@ -7,7 +7,7 @@ use std::{
 
 use drivers_core::{DesiredCluster, Error, ledger::LedgerStore};
 use infrastructure::{Change, Ledger, Reconciler, Report, Role, Spec, spec::NodeId};
-use model::{command::RowChange, id::ClusterId, ledger::digest};
+use model::{command::RowChange, ledger::digest};
 use openstack_client::Session;
 use secrets::Secret;
 
@@ -36,7 +36,6 @@ pub(super) struct Owner<'a> {
     store: &'a dyn LedgerStore,
     settings: &'a Settings,
     desired: &'a DesiredCluster,
-    cluster: ClusterId,
     epoch: u64,
     stored: Mutex<Stored>,
 }
@@ -55,14 +54,7 @@ impl<'a> Owner<'a> {
         let (mut state, revision) = (State::decode(&rows)?, rows.iter().find(|row| row.name == HEAD).map_or(0, |row| row.revision));
         let rows = state.encode()?;
         state.synchronize();
-        Ok(Self {
-            store,
-            settings,
-            desired,
-            cluster: desired.id,
-            epoch,
-            stored: Mutex::new(Stored { state, rows, revision, tokens: BTreeMap::new() }),
-        })
+        Ok(Self { store, settings, desired, epoch, stored: Mutex::new(Stored { state, rows, revision, tokens: BTreeMap::new() }) })
     }
 
     fn stored(&self) -> MutexGuard<'_, Stored> {
@@ -90,7 +82,7 @@ impl<'a> Owner<'a> {
         if rows == self.stored().rows {
             return Ok(state);
         }
-        let revision = self.store.write(self.cluster, self.epoch, self.changes(&rows), secret).await?;
+        let revision = self.store.write(self.desired.id, self.epoch, self.changes(&rows), secret).await?;
         let mut stored = self.stored();
         (stored.state, stored.rows, stored.revision) = (state.clone(), rows, revision);
         Ok(state)
@@ -98,10 +90,10 @@ impl<'a> Owner<'a> {
 
     /// Makes one pass from the saved state. Without a spec, it deletes everything.
     pub(super) async fn pass(&self, session: &Session, caches: &Caches, spec: Option<&Spec>) -> Result<Report, Error> {
-        let (cluster, ledger) = (self.cluster.to_string(), self.stored().state.ledger.clone());
-        let mut cache = caches.take(self.cluster, self.epoch);
+        let (cluster, ledger) = (self.desired.id.to_string(), self.stored().state.ledger.clone());
+        let mut cache = caches.take(self.desired.id, self.epoch);
         let report = Reconciler::new(session, &cluster).pass(self, spec, &ledger, &mut cache).await?;
-        caches.put(self.cluster, self.epoch, cache, self.store.now_ms());
+        caches.put(self.desired.id, self.epoch, cache, self.store.now_ms());
         Ok(report)
     }
 }
@@ -120,7 +112,7 @@ impl infrastructure::Owner for Owner<'_> {
     fn user_data(&self, _: &NodeId, attempt: u64) -> String {
         let stored = self.stored();
         let inputs = stored.state.config.as_ref().zip(stored.tokens.get(&attempt).and_then(Secret::text));
-        inputs.map(|(config, token)| user_data::render(self.settings, config, &format!("{}.{token}", self.cluster))).unwrap_or_default()
+        inputs.map(|(config, token)| user_data::render(self.settings, config, &format!("{}.{token}", self.desired.id))).unwrap_or_default()
     }
 
     async fn may_write(&self) -> bool {

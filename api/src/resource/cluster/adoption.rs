@@ -4,7 +4,12 @@ use std::collections::BTreeMap;
 
 use model::{
     Actor, Class, Command, Scope, View,
-    cluster::{Cluster, adoption::Stage, query, resync::Findings},
+    cluster::{
+        Cluster,
+        adoption::{Need, Stage},
+        query,
+        resync::Findings,
+    },
     command::AdoptionMove,
     id::{ClusterId, OperationId},
     ledger, nodegroup, ownership,
@@ -32,11 +37,14 @@ pub(crate) struct Origin {
     stage: &'static str,
     /// The driver of Magnum that has created the cluster.
     source: String,
+    /// The reason for which a deletion would be refused in this stage.
+    deletion_refusal: Option<String>,
 }
 
 impl Origin {
     pub(super) fn of(cluster: &Cluster) -> Option<Self> {
-        cluster.adoption.as_ref().map(|adoption| Self { stage: adoption.stage().word(), source: adoption.source.clone() })
+        let (adoption, deletion_refusal) = (cluster.adoption.as_ref()?, cluster.refusal(Need::Deletion));
+        Some(Self { stage: adoption.stage().word(), source: adoption.source.clone(), deletion_refusal })
     }
 }
 
@@ -125,9 +133,7 @@ pub(crate) async fn advance(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, 
     let applied = call.write_as(Actor { all_projects: true, ..call.actor() }, Command::AdoptionMove(command)).await?;
     // The records of a returned cluster may be gone already.
     let response = AdoptionResponse::of(call, &*call.read_after(applied.index).await?.view, cluster.id);
-    Reply::json(
-        &response.unwrap_or(AdoptionResponse { origin: Origin { stage: stage.word(), source: before.origin.source.clone() }, ..before }),
-    )
+    Reply::json(&response.unwrap_or(AdoptionResponse { origin: Origin { stage: stage.word(), ..before.origin }, ..before }))
 }
 
 /// Deletes the application credential of a cluster whose deletion has been accepted. Only its creator or an administrator may, so this

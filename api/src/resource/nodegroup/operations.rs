@@ -307,8 +307,8 @@ async fn update_command(
     }
     change::refuse_batch_size(call)?;
     // Magnum would not get the new bounds, labels or taints with a cluster that is handed back.
-    if let Some(stage) = cluster.adoption.as_ref().map(|adoption| adoption.stage()).filter(|stage| !stage.permits(Need::Whole)) {
-        return Err(Error::class(Class::Conflict, format!("cluster {} is {}: {}", cluster.id, stage.word(), stage.limits())));
+    if let Some(refusal) = cluster.refusal(Need::Whole) {
+        return Err(Error::class(Class::Conflict, refusal));
     }
     let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default();
     let warning = if group == *previous { None } else { admission::relabel_group(call, cluster, &template.spec, &group)? };

@@ -49,12 +49,8 @@ pub(crate) fn admit(context: &Context<'_>, command: &Command) -> Result<(), Abor
 
 /// Refuses unless the cluster permits `need`.
 pub(crate) fn ensure(context: &Context<'_>, id: ClusterId, need: Need) -> Result<(), Abort> {
-    match adopted(context, id)?.and_then(|cluster| cluster.adoption).map(|adoption| adoption.stage()) {
-        Some(stage) if !stage.permits(need) => {
-            refuse(Class::Conflict, "cluster-held", format!("cluster {id} is {}: {}", stage.word(), stage.limits()))
-        }
-        _ => Ok(()),
-    }
+    let refusal = adopted(context, id)?.and_then(|cluster| cluster.refusal(need));
+    refusal.map_or(Ok(()), |message| refuse(Class::Conflict, "cluster-held", message))
 }
 
 fn unsupported(message: &'static str) -> Result<(), Abort> {

@@ -138,4 +138,10 @@ impl Cluster {
     pub fn permits(&self, need: Need) -> bool {
         self.adoption.as_ref().is_none_or(|adoption| adoption.stage().permits(need))
     }
+
+    /// Returns the message with which an adoption refuses such a request.
+    pub fn refusal(&self, need: Need) -> Option<String> {
+        let stage = self.adoption.as_ref().map(|adoption| adoption.stage()).filter(|stage| !stage.permits(need))?;
+        Some(format!("cluster {} is {}: {}", self.id, stage.word(), stage.limits()))
+    }
 }

@@ -137,16 +137,18 @@ impl Run<'_> {
                     .any(|node| controllers::node_of(machine) == Some(name_of(node)) && is_ready(node) && !is_uninitialized(node));
                 has_node && machine["metadata"]["deletionTimestamp"].is_null()
             };
-            let failed = controllers.failed_machines().await.map_err(|error| error.to_string())?;
-            let cause = failed.first().map(|(_, reason)| format!(", which has given up a server: {reason}")).unwrap_or_default();
-            Ok(record.node_counts.keys().find_map(|group| {
+            let shortage = record.node_counts.keys().find_map(|group| {
                 let deployment = controllers.deployment(group)?;
                 let own = controllers
                     .machines()
                     .filter(|machine| machine["metadata"]["labels"]["cluster.x-k8s.io/deployment-name"] == name_of(deployment));
                 let (ready, wanted) = (own.filter(serves).count() as u64, deployment["spec"]["replicas"].as_u64()?);
-                (ready < wanted).then(|| format!("{group} has {ready} of {wanted} ready workers of Cluster API{cause}"))
-            }))
+                (ready < wanted).then(|| format!("{group} has {ready} of {wanted} ready workers of Cluster API"))
+            });
+            let Some(shortage) = shortage else { return Ok(None) };
+            let failed = controllers.failed_machines().await.map_err(|error| error.to_string())?;
+            let cause = failed.first().map(|(_, reason)| format!(", which has given up a server: {reason}")).unwrap_or_default();
+            Ok(Some(shortage + &cause))
         };
         self.act("wait for the workers of Cluster API", self.wait(missing)).await?;
         for name in leaving.iter().map(name_of) {

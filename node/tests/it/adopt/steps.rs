@@ -129,7 +129,7 @@ fn commit_needs_paused_controllers_and_resumes_after_each_change() {
     refuses("commit --yes", "it is not managed");
     said(&site.run("manage chart"));
     let plan = site.plan_deletion(UUID);
-    assert!(!plan.status.success() && String::from_utf8_lossy(&plan.stderr).contains("is managed, and cannot be deleted"), "{plan:?}");
+    assert!(!plan.status.success() && String::from_utf8_lossy(&plan.stderr).contains("is managed: it is being adopted"), "{plan:?}");
     site.state().old.resume();
     refuses("commit --yes", &format!("the Cluster {NAME} is not paused"));
     said(&site.run("manage chart"));
