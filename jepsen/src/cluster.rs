@@ -342,8 +342,18 @@ impl Cluster {
     /// Waits until a member responds and knows a leader. Fails at once if its process exits.
     pub async fn serving(&mut self, name: &str, limit: Duration) -> Result<(), Error> {
         let Member { process, endpoint, .. } = self.member(name)?;
-        let serves = async || admin::status(endpoint).await.is_ok_and(|status| status.leader.is_some());
-        process.until(&format!("{name} to serve requests"), Wait::every_ms(POLL_MS, limit), serves).await
+        let mut last = String::new();
+        let serves = async || {
+            let status = admin::status(endpoint).await;
+            last = status.as_ref().map_or_else(Error::to_string, |_| "it knows no leader".to_owned());
+            status.is_ok_and(|status| status.leader.is_some())
+        };
+        match process.until("", Wait::every_ms(POLL_MS, limit), serves).await {
+            Err(Error::Late { .. }) => {
+                Err(Error::late(format!("{name} to serve requests ({last}; its log ends with: {})", process.program.last_line()), limit))
+            }
+            result => result,
+        }
     }
 
     /// Waits until a member is a voter.

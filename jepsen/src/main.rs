@@ -182,7 +182,17 @@ async fn run(cli: Cli, uses_testbed: bool) -> Result<Verdict, Error> {
     room(&directory)?;
     eprintln!("chaos: seed {seed}, directory {}", directory.display());
     let (tuning, targets) = (cli.set.into_iter().collect(), !cli.no_targets);
-    let options = Options { binary, seed, directory: directory.clone(), tuning, targets, keep: cli.keep, image: cli.image, token: None };
+    let options = Options {
+        binary,
+        seed,
+        directory: directory.clone(),
+        tuning,
+        targets,
+        keep: cli.keep,
+        image: cli.image,
+        token: None,
+        backpressure: None,
+    };
     let mut summary = Summary::default();
     let result = tokio::select! {
         result = campaign(&cli.campaign, &options) => result,

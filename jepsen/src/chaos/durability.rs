@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Harness, Options};
 use crate::{
-    Clock, Error,
+    Clock, Error, Wait,
     check::coverage::Coverage,
     clock::millis,
     cluster::Settings,
@@ -32,6 +32,7 @@ pub struct Plan {
     pub power_loss: bool,
 }
 
+const WRITES_PER_ROUND: u64 = 100;
 /// Megabytes of that disk.
 const DISK: u64 = 2048;
 
@@ -58,7 +59,7 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let settings = Settings { data: disk.as_ref().map(|disk| disk.path().to_owned()), ..options.members(name, 3, &SHORT_LOG) };
     let mut harness = Harness::start(Clock::start(), options, name, settings).await?;
     let api_client = harness.api_client.with_retry_limit(Duration::from_secs(90));
-    let (_, load) = harness.start_creates(&api_client, "durable", plan.rate);
+    let (creates, load) = harness.start_creates(&api_client, "durable", plan.rate);
     let progress = Progress::new("durability", plan.rounds);
     let (mut rounds, fault) = (Vec::new(), if plan.power_loss { "cutting the power" } else { "kill -9 of all members" });
     for number in 0..plan.rounds {
@@ -66,6 +67,8 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
         rounds.push(round(&mut harness, disk.as_ref()).await?);
     }
     sleep(Duration::from_secs(1)).await;
+    // If they do not come, the coverage says so.
+    Wait::every_ms(50, Duration::from_secs(30)).holds(async || Ok(creates.acknowledged() >= WRITES_PER_ROUND * plan.rounds)).await?;
     load.stop().await;
     let summary = judge(&mut harness, &rounds, plan).await?;
     harness.cluster.stop().await?;
@@ -129,7 +132,7 @@ async fn judge(harness: &mut Harness, rounds: &[Round], plan: Plan) -> Result<Su
     let (_, report) = harness.check_creates(&mut summary).await?;
     let purges = rounds.iter().filter(|one| one.purged > 0).count() as u64;
     let coverage = Coverage::default().with("full outages right after a purge", purges, plan.rounds);
-    summary.coverage("durability", coverage.with("writes acknowledged", report.acknowledged as u64, 100 * plan.rounds));
+    summary.coverage("durability", coverage.with("writes acknowledged", report.acknowledged as u64, WRITES_PER_ROUND * plan.rounds));
     let worst = |pick: fn(&Round) -> u64| format!("{:.1}", millis(rounds.iter().map(pick).max().unwrap_or(0)));
     let mut table = Table::new(
         if plan.power_loss { "power loss of all members right after a purge" } else { "kill -9 of all members right after a purge" },

@@ -39,6 +39,8 @@ pub struct Plan {
     pub calm: Duration,
 }
 
+const WRITES_AFTER_HEAL: u64 = 100;
+
 /// A fault, the member that it hits, and the targets for the gap.
 #[derive(Clone, Copy, Debug)]
 struct Kind {
@@ -152,7 +154,10 @@ impl Campaign<'_> {
             progress.at(number, &format!("{} on the {}", self.kind.fault, self.kind.target));
             trials.push(self.shoot(&creates).await?);
         }
+        let wanted = creates.acknowledged() + WRITES_AFTER_HEAL;
         sleep(self.plan.calm).await;
+        // If they do not come, the coverage says so.
+        Wait::every_ms(50, Duration::from_secs(30)).holds(async || Ok(creates.acknowledged() >= wanted)).await?;
         let well = load.stop().await;
         let mut summary = self.judge(&trials, table).await?;
         if !well || creates.skipped() > 0 {
@@ -221,7 +226,7 @@ impl Campaign<'_> {
             .with("new terms", count(&|one| one.new_term), terms)
             .with("faults that hit requests in flight", busy, self.plan.runs.div_ceil(2))
             .with("faults with writes acknowledged meanwhile", alive, self.plan.runs)
-            .with("writes acknowledged after the last heal", outage::count(&moments, last, u64::MAX), 100);
+            .with("writes acknowledged after the last heal", outage::count(&moments, last, u64::MAX), WRITES_AFTER_HEAL);
         if self.kind.target == Target::Owner {
             let moved = count(&|one| one.owned_again.is_some());
             coverage = coverage.with("bays with a new owner", moved, self.plan.runs);

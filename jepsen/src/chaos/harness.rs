@@ -42,6 +42,9 @@ pub struct Options {
     pub image: String,
     /// An administrator's token, where `tuning` names a Keystone.
     pub token: Option<String>,
+    /// The most creates that a stream at a fixed rate keeps in flight; `None` for an open loop.
+    #[serde(default)]
+    pub backpressure: Option<usize>,
 }
 
 /// The members, history and client of one run.
@@ -59,6 +62,8 @@ pub struct Harness {
     pub directory: PathBuf,
     /// The names of the templates that the campaign needs itself.
     pub(super) templates: Vec<String>,
+    /// As in [`Options`].
+    pub(super) backpressure: Option<usize>,
 }
 
 /// The limit of one attempt of a patient client.
@@ -158,7 +163,7 @@ impl Harness {
         let recorder = Arc::new(Recorder::create(&directory, clock)?);
         let rng = RandomSource::seeded(options.seed).fork(name);
         let api_client = ApiClient::new(cluster.roster(), ATTEMPT, RETRY_LIMIT);
-        Ok(Self { cluster, recorder, rng, api_client, directory, templates: Vec::new() })
+        Ok(Self { cluster, recorder, rng, api_client, directory, templates: Vec::new(), backpressure: options.backpressure })
     }
 
     /// Creates a template for the campaign's own use, and returns its uuid.

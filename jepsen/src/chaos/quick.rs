@@ -1,12 +1,15 @@
 //! Short samples of some campaigns, for `make test` and `make test-full`.
 //!
 //! The samples run the same code with small counts and enforce all invariants. Measurements are shown but not compared with their targets,
-//! because three runs on a busy machine give no reliable median.
+//! because three runs on a busy machine give no reliable median. For the same reason, their writes slow down if the machine cannot keep up.
 
 use std::time::Duration;
 
 use super::{Options, balancer, churn, clients, containers, durability, failover, linearizable, membership, pairs, race, rolling, volumes};
 use crate::{Error, report::Summary};
+
+/// So few that a quarter of a core serves them within the shortest time limit of an attempt.
+const BACKPRESSURE: usize = 12;
 
 /// The names of the samples, in the order in which they run.
 pub const SAMPLES: [&str; 14] = [
@@ -28,7 +31,7 @@ pub const SAMPLES: [&str; 14] = [
 
 /// Runs the samples named in `only`, or all; `without_docker` skips those with real containers.
 pub async fn run(options: &Options, only: &[String], without_docker: bool) -> Summary {
-    let options = Options { targets: false, ..options.clone() };
+    let options = Options { targets: false, backpressure: Some(BACKPRESSURE), ..options.clone() };
     let mut summary = Summary::default();
     for name in SAMPLES.into_iter().filter(|name| only.is_empty() || only.iter().any(|wanted| wanted == name)) {
         let result = match name {

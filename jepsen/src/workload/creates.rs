@@ -1,7 +1,7 @@
 //! Sends creates at a fixed rate.
 //!
 //! The load is open-loop: slow or dead members do not slow the arrivals, so an outage is measured as users would see it. Each create has a
-//! unique name and one idempotency key for all attempts.
+//! unique name and one idempotency key for all attempts. A run that measures nothing can ask for backpressure instead.
 
 use std::{
     sync::{
@@ -33,12 +33,26 @@ pub struct Creates {
     recorder: Arc<Recorder>,
     skipped: Arc<AtomicU64>,
     in_flight: Arc<AtomicU64>,
+    acknowledged: Arc<AtomicU64>,
+    backpressure: Option<usize>,
 }
 
 impl Creates {
     /// Creates the workload without starting it.
     pub fn new(api_client: ApiClient, recorder: Arc<Recorder>) -> Self {
-        Self { api_client, recorder, skipped: Arc::default(), in_flight: Arc::default() }
+        Self { api_client, recorder, skipped: Arc::default(), in_flight: Arc::default(), acknowledged: Arc::default(), backpressure: None }
+    }
+
+    /// Leaves out the arrivals that find this many creates in flight. Otherwise a machine that cannot carry the rate ends up serving only
+    /// attempts that have timed out, and never recovers.
+    #[must_use]
+    pub fn with_backpressure(self, backpressure: Option<usize>) -> Self {
+        Self { backpressure, ..self }
+    }
+
+    /// Returns the number of creates that have succeeded.
+    pub fn acknowledged(&self) -> u64 {
+        self.acknowledged.load(Ordering::Relaxed)
     }
 
     /// Waits, a second at most, until a request is in flight: a fault between two requests tests little.
@@ -83,6 +97,9 @@ impl Creates {
                 _ = tick.tick() => {}
                 Some(_) = running.join_next(), if !running.is_empty() => continue,
             }
+            if self.backpressure.is_some_and(|limit| running.len() >= limit) {
+                continue;
+            }
             number += 1;
             if running.len() >= MOST_IN_FLIGHT {
                 self.skipped.fetch_add(1, Ordering::Relaxed);
@@ -102,6 +119,7 @@ impl Creates {
         self.in_flight.fetch_add(1, Ordering::Relaxed);
         let answer = api_client.send(&request).await;
         self.in_flight.fetch_sub(1, Ordering::Relaxed);
+        self.acknowledged.fetch_add(matches!(answer, Answer::Done(_)).into(), Ordering::Relaxed);
         self.recorder.record(completed(begin, answer));
     }
 }
