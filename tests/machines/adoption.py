@@ -50,9 +50,11 @@ class Subject:
 
     def identities(self) -> set[str]:
         """The IDs of all servers, of their boots, and of the containers that run."""
-        nodes = self.old.nodes().values()
-        found = {text for node in nodes for text in (node["spec"]["providerID"], node["status"]["nodeInfo"]["bootID"])}
-        containers = (status for pod in self.old.get("pods", "-A")["items"] for status in pod["status"].get("containerStatuses", []))
+        nodes = self.old.nodes()
+        found = {text for node in nodes.values() for text in (node["spec"]["providerID"], node["status"]["nodeInfo"]["bootID"])}
+        # Kubernetes lists the pods of a deleted Node for another minute.
+        pods = (pod for pod in self.old.get("pods", "-A")["items"] if pod["spec"].get("nodeName") in nodes)
+        containers = (status for pod in pods for status in pod["status"].get("containerStatuses", []))
         return found | {status["containerID"] for status in containers if status["ready"]}
 
     def workers(self) -> dict[str, str]:
@@ -158,7 +160,8 @@ def manage(subject: Subject) -> None:
     same = ("uuid", "project_id", "user_id", "api_address", "cluster_id", "cluster_template_id", "labels", "node_count", "master_count")
     adopted = new.show()
     assert {field: adopted[field] for field in same} == {field: shown[field] for field in same}, adopted
-    assert before <= subject.identities() and tenant.resources() == resources
+    assert not (lost := before - subject.identities()), lost
+    assert not (changed := resources ^ tenant.resources()), changed
     subject.check_old_credentials()
     issued = tenant.magnum("GET", f"/clusters/{new.name}/kubeconfig")
     (path := old.directory / "issued-config").write_text(json.dumps(issued))
@@ -222,7 +225,8 @@ def commit(subject: Subject) -> None:
         subject.adopt("commit", "--yes")
         assert not subject.adopt("commit", "--yes")
         time.sleep(20)
-    assert before <= subject.identities() and subject.tenant.resources() == resources
+    assert not (lost := before - subject.identities()), lost
+    assert not (changed := resources ^ subject.tenant.resources()), changed
     subject.check_tenants_resources()
     kinds = management("api-resources", "--namespaced", "--verbs", "list", "-o", "name").split()
     left = management("get", ",".join(kind for kind in kinds if not kind.startswith("events")), "-A", "-o", "name").split()

@@ -49,6 +49,8 @@ class MagnumCluster(Cluster):
         """Starts the creation, unless an interrupted run has."""
         if self.exists():
             return
+        # Magnum drops a creation that it accepts before its conductor has first connected.
+        eventually("Magnum's conductor", lambda: Tenant("admin", URL).magnum("GET", "/mservices")["mservices"])
         fields = {"coe": "kubernetes", "image_id": "kubernetes", "flavor_id": "node", "master_flavor_id": "node", "driver": driver}
         fields |= {"external_network_id": "public", "network_driver": "calico", "dns_nameserver": OUTSIDE}
         template = self.tenant.magnum("POST", "/clustertemplates", fields | {"master_lb_enabled": True, "labels": labels})["uuid"]
