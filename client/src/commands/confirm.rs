@@ -14,8 +14,9 @@ use crate::{
 /// The longest time that a lookup for a warning may delay a command, with all its attempts.
 pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The option that skips a confirmation.
 #[derive(Debug, Args)]
-pub(crate) struct Consent {
+pub struct Consent {
     /// Do not ask for confirmation on a terminal
     #[arg(long, short)]
     pub(super) yes: bool,
@@ -23,7 +24,7 @@ pub(crate) struct Consent {
 
 impl Consent {
     /// Fails if the user at a terminal does not agree.
-    pub(super) fn ask(&self, question: &str) -> Result<(), Error> {
+    pub fn ask(&self, question: &str) -> Result<(), Error> {
         if self.yes || !terminal::is_attended() || terminal::agrees(question)? {
             return Ok(());
         }

@@ -30,7 +30,10 @@ use http::{Method, StatusCode};
 use serde_json::Value;
 
 use self::connection::Connection;
-pub use self::connection::{connect, parse_url};
+pub use self::{
+    confirm::Consent,
+    connection::{connect, parse_url},
+};
 use crate::{
     Error, Selection,
     api::{Api, Request, invalid_response, printable},

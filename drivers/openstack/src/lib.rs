@@ -13,7 +13,7 @@
 //!
 //! A master's server is given up only in `masters`, and `succession` has its states until the next one has booted. Between operations,
 //! `upkeep` repairs drift and stores the `health`. An `audit` holds a cluster whose records are older than the cloud, until a `resync`.
-//! A cluster that Magnum has created is `adopted`.
+//! A cluster that Magnum has created is `adopted`. A [`trial`] boots one server for `jeroboam doctor`.
 //!
 //! # Invariants
 //! * Only the first master of a cluster in which no master has ever booted starts an empty etcd.
@@ -67,6 +67,7 @@ mod state;
 mod step;
 mod store;
 mod succession;
+pub mod trial;
 mod trust;
 mod upkeep;
 mod user_data;

@@ -37,6 +37,15 @@ pub struct Image {
     /// The least memory, in MiB.
     #[serde(default)]
     pub min_ram: Option<u64>,
+    /// `public` if every project may use it.
+    #[serde(default)]
+    pub visibility: Option<String>,
+    /// The size of its data, in bytes.
+    #[serde(default)]
+    pub size: Option<u64>,
+    /// The digest of its data, in hex. Glance's default algorithm is SHA-512.
+    #[serde(default)]
+    pub os_hash_value: Option<String>,
 }
 
 impl Image {

@@ -196,12 +196,20 @@ pub async fn public_key(session: &Session, name: &str) -> Result<Option<String>,
     Ok(session.find::<Pair>(Target::NOVA, &format!("/os-keypairs/{name}"), "keypair").await?.map(|pair| pair.public_key))
 }
 
+/// Lists the flavors that the session's project may use; for an administrator, the public ones.
+///
+/// # Errors
+/// Fails if the request to Nova fails.
+pub async fn flavors(session: &Session) -> Result<Vec<Flavor>, Error> {
+    page::all(session, Target::NOVA, "/flavors/detail?", "flavors").await
+}
+
 /// Returns the flavor with this ID, or else this name. Nova cannot look up by name, so this searches `GET /flavors/detail`.
 ///
 /// # Errors
 /// Fails if the request to Nova fails.
 pub async fn flavor(session: &Session, ident: &str) -> Result<Option<Flavor>, Error> {
-    let mut flavors: Vec<Flavor> = page::all(session, Target::NOVA, "/flavors/detail?", "flavors").await?;
+    let mut flavors = flavors(session).await?;
     let by_id = flavors.iter().position(|flavor| flavor.id == ident);
     let index = by_id.or_else(|| flavors.iter().position(|flavor| flavor.name == ident));
     Ok(index.map(|index| flavors.swap_remove(index)))

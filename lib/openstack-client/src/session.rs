@@ -181,6 +181,11 @@ impl Session {
         &self.auth_url
     }
 
+    /// Returns the interface and the region of its endpoints.
+    pub fn place(&self) -> (Interface, Option<&str>) {
+        (self.interface, self.region.as_deref())
+    }
+
     /// Returns Keystone's public endpoint in the catalog, ending in `/v3`.
     ///
     /// # Errors
@@ -321,6 +326,22 @@ impl Session {
     /// Also returns [`Error::Refused`] with the service's message.
     pub async fn call(&self, target: Target, method: Method, path: &str, body: Option<&Value>) -> Result<HttpResponse, Error> {
         ensure_success(target.name, self.ask(target, method, path, body, &[]).await?)
+    }
+
+    /// Sends a `PUT` with `length` bytes, once and without a timeout.
+    ///
+    /// # Errors
+    /// As [`call`](Self::call).
+    pub async fn upload(&self, target: Target, path: &str, length: u64, body: BodyStream) -> Result<(), Error> {
+        let granted = self.granted().await?;
+        let endpoint = self.endpoint(target, &granted)?;
+        let headers = [
+            (TOKEN, token_header(&granted.secret)?),
+            (header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream")),
+            (header::CONTENT_LENGTH, length.into()),
+        ];
+        let request = self.request(&Method::PUT, &format!("{endpoint}{}{path}", target.version_prefix(endpoint)), None, &headers)?;
+        ensure_success(target.name, self.transport.upload(target.name, request.map(|_| body)).await?).map(drop)
     }
 
     /// Sends a `GET` and parses the JSON response.

@@ -51,7 +51,7 @@ impl HttpResponse {
     }
 }
 
-/// The part of a body that arrives after its [`HttpResponse`].
+/// The body of an upload, or the part of a body that arrives after its [`HttpResponse`].
 pub type BodyStream = BoxStream<'static, Result<Bytes, Error>>;
 
 /// Sends HTTP requests.
@@ -69,6 +69,14 @@ pub trait Transport: Debug + Send + Sync + 'static {
     /// Fails only if there is no response.
     async fn open(&self, service: &str, request: Request<Bytes>) -> Result<(HttpResponse, BodyStream), Error> {
         Ok((self.send(service, request).await?, stream::empty().boxed()))
+    }
+
+    /// Like [`Self::send`], with a body that is too large for memory. The caller sets a timeout.
+    ///
+    /// # Errors
+    /// Fails if there is no response, or the body cannot be read.
+    async fn upload(&self, service: &str, _request: Request<BodyStream>) -> Result<HttpResponse, Error> {
+        Err(Error::Settings(format!("this transport cannot upload to {service}")))
     }
 }
 
@@ -147,7 +155,12 @@ impl HttpTransport {
         if error.is_timeout() { Error::TimedOut { service, limit: self.limits.whole } } else { Error::Lost { service, reason } }
     }
 
-    async fn execute(&self, service: &str, request: Request<Bytes>, timeout: Option<Duration>) -> Result<reqwest::Response, Error> {
+    async fn execute(
+        &self,
+        service: &str,
+        request: Request<impl Into<reqwest::Body>>,
+        timeout: Option<Duration>,
+    ) -> Result<reqwest::Response, Error> {
         let mut request = reqwest::Request::try_from(request).map_err(|error| Error::Settings(error_chain(&error.without_url())))?;
         *request.timeout_mut() = timeout;
         self.client.execute(request).await.map_err(|error| self.classify(service, error))
@@ -183,6 +196,10 @@ impl Transport for HttpTransport {
             (HttpResponse { status: response.status(), headers: response.headers().clone(), body: Bytes::new() }, service.to_owned());
         let lost = move |error: reqwest::Error| Error::Lost { service: service.clone(), reason: error_chain(&error.without_url()) };
         Ok((head, response.bytes_stream().map(move |part| part.map_err(&lost)).boxed()))
+    }
+
+    async fn upload(&self, service: &str, request: Request<BodyStream>) -> Result<HttpResponse, Error> {
+        self.read(service, self.execute(service, request.map(reqwest::Body::wrap_stream), None).await?).await
     }
 }
 

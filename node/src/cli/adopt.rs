@@ -11,7 +11,7 @@ use jeroboam_client::{output::Output, parse_duration};
 
 use super::{
     Common,
-    import::{Administrator, INCOMPLETE, parse_url, write_private},
+    import::{Administrator, INCOMPLETE, parse_url},
 };
 use crate::{
     Error,
@@ -24,7 +24,7 @@ use crate::{
         procedure::{Procedure, Step},
         summary::Summary,
     },
-    config,
+    config, private_file,
 };
 
 /// The lifetime of the certificate for a cluster's API, beside the time that a step may wait.
@@ -146,7 +146,7 @@ impl Inspect {
         output.print(&summary, &summary.text())?;
         if let Some(path) = &self.evidence {
             let text = serde_json::to_string_pretty(&evidence).map_err(std::io::Error::from);
-            text.and_then(|text| write_private(path, &text)).map_err(Error::system(path.display().to_string()))?;
+            text.and_then(|text| private_file::create(path, &text)).map_err(Error::system(path.display().to_string()))?;
         }
         Ok(if summary.count(Verdict::Refused) == 0 { 0 } else { INCOMPLETE })
     }

@@ -7,7 +7,7 @@ use super::{Common, member_flags::MemberFlags};
 use crate::{
     Error,
     config::Config,
-    doctor::{Finding, Verdict, examine},
+    doctor::{Finding, Verdict, examine, trial},
 };
 
 /// Checks this member's configuration and cloud services, and suggests fixes. The exit status is 1 if a check fails.
@@ -17,6 +17,10 @@ use crate::{
 pub(super) struct Doctor {
     #[command(flatten)]
     member: MemberFlags,
+    /// Also boot one server of a template, check that it reaches api_url, the cloud's endpoints and the registry, and delete it
+    /// [default: the newest public template]
+    #[arg(long, value_name = "TEMPLATE")]
+    trial: Option<Option<String>>,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -29,7 +33,10 @@ impl Doctor {
             .enable_all()
             .build()
             .map_err(Error::system("failed to start the async runtime"))?;
-        let findings = runtime.block_on(examine(&config));
+        let mut findings = runtime.block_on(examine(&config));
+        if let Some(template) = &self.trial {
+            findings.extend(runtime.block_on(trial::run(&config, template.as_deref())));
+        }
         // Do not wait for checks that timed out.
         runtime.shutdown_background();
         print(&if self.json { serde_json::json!(findings).to_string() + "\n" } else { render(&findings) })?;

@@ -1,11 +1,6 @@
 //! `jeroboam import`
 
-use std::{
-    collections::BTreeMap,
-    io::Write as _,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use clap::{ArgGroup, Args, Subcommand};
 use jeroboam_client::{login, output::Output};
@@ -15,6 +10,7 @@ use super::Common;
 use crate::{
     Error, config,
     import::{conf, objects, service::Service},
+    private_file,
 };
 
 /// The exit status if some objects were refused or differ.
@@ -46,7 +42,7 @@ pub(super) struct Objects {
     /// Validate and compare everything, but change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Replace a driver name in the templates, for example k8s_capi_helm_v1=heat
+    /// Replace a driver name in the templates, for example k8s_capi_helm_v1=openstack
     #[arg(long, value_name = "OLD=NEW", value_parser = parse_mapping)]
     map_driver: Vec<(String, String)>,
     /// Do not check that the templates' images, flavors and networks exist
@@ -104,8 +100,8 @@ impl Objects {
     }
 }
 
-/// The cloud login of a command that reads Magnum.
-pub(super) struct Administrator(Profile);
+/// The cloud login of a command that reads Magnum, or sets the cloud up.
+pub(super) struct Administrator(pub(super) Profile);
 
 impl Administrator {
     /// `action` names the command in errors.
@@ -135,7 +131,7 @@ impl Conf {
         let mut translation = conf::translate(&self.files, overrides, self.show_secrets || self.destination.is_some())?;
         if let Some(path) = &self.destination {
             let text = translation.config.take().unwrap_or_default();
-            write_private(path, &text).map_err(Error::system(path.display().to_string()))?;
+            private_file::create(path, &text).map_err(Error::system(path.display().to_string()))?;
         }
         output.print(&translation, translation.config.as_deref().unwrap_or_default())?;
         if !output.json {
@@ -143,17 +139,6 @@ impl Conf {
         }
         Ok(())
     }
-}
-
-/// Creates a file with mode 0600, completely or not at all. An existing file is an error.
-pub(super) fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
-    let path = std::path::absolute(path)?;
-    let directory = path.parent().unwrap_or(&path);
-    let mut file = tempfile::NamedTempFile::new_in(directory)?;
-    file.write_all(text.as_bytes())?;
-    file.as_file().sync_all()?;
-    file.persist_noclobber(&path)?;
-    std::fs::File::open(directory)?.sync_all()
 }
 
 pub(super) fn parse_url(text: &str) -> Result<String, &'static str> {

@@ -24,8 +24,12 @@ mod ownership;
 mod pki;
 mod policy;
 mod recover;
+// The build with fault points has a further command.
+#[cfg(all(test, not(feature = "faults")))]
+mod reference;
 mod secrets;
 mod server;
+mod setup;
 mod snapshot;
 mod status;
 mod upgrade;
@@ -83,6 +87,7 @@ enum Command {
     Server(Box<server::Server>),
     #[command(flatten)]
     Tenant(Box<commands::Command>),
+    Setup(Box<setup::Setup>),
     /// Check this member's configuration and cloud services, and suggest fixes
     Doctor(doctor::Doctor),
     /// Show the members, the leader, and the clusters with their owners
@@ -135,6 +140,7 @@ impl Command {
             Self::Import(import) => import.command.needs_running_member(),
             Self::Status(_)
             | Self::Adopt(_)
+            | Self::Setup(_)
             | Self::Tenant(_)
             | Self::Credential(_)
             | Self::Debug(_)
@@ -186,6 +192,7 @@ fn run(cli: &Cli) -> Result<u8, Error> {
     match &cli.command {
         Command::Server(server) => server.run(common),
         Command::Tenant(tenant) => return Ok(tenant.run(common)?),
+        Command::Setup(setup) => return setup.run(common),
         Command::Doctor(doctor) => doctor.run(common),
         Command::Status(status) => status.run(common),
         Command::Events(events) => events.run(common),

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::{
     Finalized, Invitation, Reply, Request, SnapshotTaken, events, keys, operations, ownership,
     reencrypt::reencrypt,
-    report,
+    report, template,
     wire::{Digest, Empty},
 };
 use crate::{
@@ -63,6 +63,7 @@ impl ControlHandler {
         let changed = match request {
             Request::Status { bays } => return done(report::report(handle, bays).await?),
             Request::Token { valid_ms } => return self.invite(Duration::from_millis(valid_ms)).await,
+            Request::Template { template } => return done(template::spec(handle, template.as_deref()).await?),
             Request::Events(asked) => return done(events::page(handle, &asked, Instant::now() + REQUEST_TIMEOUT).await?),
             Request::Backup => return Err("a backup has a route of its own; use jeroboam backup save".to_owned()),
             Request::Snapshot => return self.snapshot().await,

@@ -18,6 +18,7 @@ mod ownership;
 mod reencrypt;
 mod remote;
 mod report;
+mod template;
 mod wire;
 
 pub use client::call;

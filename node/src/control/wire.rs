@@ -13,6 +13,11 @@ pub enum Request {
         /// The maximum number of clusters to list.
         bays: u32,
     },
+    /// Return a template's spec as Protocol Buffers in Base64, for the trial of `jeroboam doctor`.
+    Template {
+        /// Its name or ID; `None` for the newest public one for Kubernetes.
+        template: Option<String>,
+    },
     /// Create a join token: [`Invitation`].
     Token {
         /// The token's lifetime, in milliseconds.

@@ -1,7 +1,8 @@
 //! `jeroboam doctor`: preflight checks of a member's configuration, host and cloud.
 //!
 //! Each module is one check. Checks make no lasting changes and suggest a fix for each problem. They run concurrently, each limited to
-//! `LIMIT`. A running member is asked whether it serves requests; for a stopped one, a start is rehearsed.
+//! `LIMIT`. A running member is asked whether it serves requests; for a stopped one, a start is rehearsed. The [`trial`] runs after them,
+//! and only on request.
 
 mod certificates;
 mod clocks;
@@ -18,6 +19,7 @@ mod member;
 mod openstack;
 mod services;
 mod start;
+pub(crate) mod trial;
 mod trustees;
 
 use std::{future::Future, time::Duration};

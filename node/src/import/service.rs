@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, Method};
 use openstack_client::{Error, Session, Target};
+use raft::platform::{OsRandom, RandomSource as _};
 use serde_json::{Map, Value};
 
 /// An object as the API shows it.
@@ -59,6 +60,12 @@ impl Service {
     pub(crate) async fn post(&self, path: &str, body: &Value, dry_run: bool) -> Result<Object, Error> {
         let headers = if dry_run { vec![VERSION, DRY_RUN] } else { vec![VERSION] };
         self.send(Method::POST, path, Some(body), &headers).await
+    }
+
+    /// Creates an object in Jeroboam, once even if the request is repeated.
+    pub(crate) async fn create(&self, path: &str, body: &Value) -> Result<Object, Error> {
+        let key = HeaderValue::try_from(OsRandom.uuid().to_string()).map_err(|error| Error::Settings(error.to_string()))?;
+        self.send(Method::POST, path, Some(body), &[VERSION, (HeaderName::from_static("idempotency-key"), key)]).await
     }
 
     /// Returns the rows under `key` from all pages, oldest first. `path` ends in `?` or `&`, and `marker` names the field that pages.

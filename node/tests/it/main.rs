@@ -41,6 +41,7 @@ mod protection;
 mod reload;
 mod robustness;
 mod secrets;
+mod setup;
 mod tenant;
 mod upgrade;
 

@@ -148,12 +148,19 @@ impl Profile {
         self.flag("insecure") == Some(true) || (self.cloud.is_some() && self.flag("verify") == Some(false))
     }
 
-    fn transport(&self, limits: Limits) -> Result<HttpTransport, Error> {
-        let insecure = self.is_insecure();
+    /// Returns the CA certificates that it trusts beside the system's, as PEM.
+    ///
+    /// # Errors
+    /// [`Error::Settings`] if their file cannot be read.
+    pub fn authorities(&self) -> Result<Option<String>, Error> {
         // `verify` may also be the path of a CA bundle.
         let bundle =
             if self.get("cacert").is_none() && self.cloud.is_some() && self.flag("verify").is_none() { "verify" } else { "cacert" };
-        let authorities = if insecure { None } else { self.read_pem(bundle, pem::certificates)? };
+        if self.is_insecure() { Ok(None) } else { self.read_pem(bundle, pem::certificates) }
+    }
+
+    fn transport(&self, limits: Limits) -> Result<HttpTransport, Error> {
+        let (insecure, authorities) = (self.is_insecure(), self.authorities()?);
         let mut identity = None;
         if let Some(certificate) = self.read_pem("cert", pem::certificates)? {
             let key = self.read_pem(if self.get("key").is_some() { "key" } else { "cert" }, pem::private_key)?.unwrap_or_default();

@@ -31,7 +31,7 @@ const ADVICE: &[(&str, &str, &str)] = &[
     ("keystone_auth*", "auth_plugin", AUTH_TYPE),
     ("keystone_auth*", "user_id", "set keystone.username instead"),
     ("keystone_auth*", "project_id", "set keystone.project_name instead"),
-    ("keystone_auth", "*", "there is one service user, in [keystone]; the heat driver has its own, in [drivers.heat]"),
+    ("keystone_auth", "*", "there is one service user, in [keystone]; the driver has its own, in [drivers.openstack]"),
     ("trust", "trustee_domain_*", NO_TRUST),
     ("trust", "roles", NO_TRUST),
     ("oslo_policy", "policy_dirs", "the directory policy.d beside api.policy is read"),
@@ -43,7 +43,7 @@ const ADVICE: &[(&str, &str, &str)] = &[
     ("cluster_heat", "create_timeout", "set create_timeout on each cluster"),
     ("cinder", "default_boot_volume_size", "set the label boot_volume_size in the templates"),
     ("x509", "allowed_*", "WARNING: Jeroboam cannot enforce this restriction; its own list of extensions applies"),
-    ("capi*", "*", "there is no Cluster API driver"),
+    ("capi*", "*", "not needed: the driver openstack uses no management cluster"),
 ];
 
 const NO_QUEUE: &str = "not needed: there is no message queue";

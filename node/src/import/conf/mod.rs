@@ -82,8 +82,8 @@ pub(crate) fn translate(files: &[PathBuf], overrides: Vec<(String, String, Strin
     if loaded.keystone.is_none() {
         notes.push("no Keystone URL was found; set keystone.auth_url and the credentials, or api.tokens".to_owned());
     }
-    if loaded.drivers.heat.is_none() {
-        notes.push("the heat driver is off: it needs its own user and the members' network in [drivers.heat]".to_owned());
+    if loaded.drivers.openstack.is_none() && loaded.drivers.heat.is_none() {
+        notes.push("no driver for Kubernetes is on: take [drivers.openstack] from the file that `jeroboam setup` writes".to_owned());
     }
     let exported = config::export(&Layers::load(&Sources { flags, ..Sources::default() })?, with_secrets);
     notes.extend(exported.redacted.iter().map(|key| format!("{key} is redacted; use --output FILE or --show-secrets")));

@@ -51,7 +51,7 @@ impl Cloud {
         let is_down = server["compute_is_down"] == true;
         Some(match request.body.as_object()?.keys().next()?.as_str() {
             "os-getConsoleOutput" if is_down => Nova.error(500, "Unexpected API Error: MessagingTimeout"),
-            "os-getConsoleOutput" => looked(json!({"output": ""})),
+            "os-getConsoleOutput" => looked(json!({"output": text(server, "console")})),
             _ if server["locked"] == true => Nova.error(409, &format!("Instance {id} is locked")),
             "os-stop" if !server[TASK].is_null() || !["ACTIVE", "ERROR"].contains(&text(server, "status")) => {
                 Nova.error(409, &format!("Cannot 'stop' instance {id} while it is in its present state"))

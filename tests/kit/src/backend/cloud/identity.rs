@@ -1,13 +1,16 @@
 //! Keystone: logins, the validation of tokens, and the rules for trusts.
 //!
-//! There are no role assignments. A user has its `roles` in its `project_id`, and on its domain.
+//! A user has its `roles` in its `project_id`, and on its domain. An assignment sets those, and is listed by its path in `assignments`.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
 use super::{Cloud, CloudRequest, PROJECT, Service::Keystone, catalog, response::Reply, text};
-use crate::backend::world::looked;
+use crate::backend::{
+    Outcome,
+    world::{done, looked, unchanged},
+};
 
 pub(super) const UNAUTHORIZED: &str = "The request you have made requires authentication.";
 
@@ -177,8 +180,26 @@ impl Cloud {
             (_, ["OS-TRUST", ..]) if !credential.is_null() && (credential["restricted"] == true || self.identity.forbids_trusts) => {
                 forbidden("identity:create_trust")
             }
+            (_, [kind, target, "users", user, "roles", role] | ["OS-INHERIT", kind, target, "users", user, "roles", role, _]) => {
+                self.assignment(request, Some(*target).filter(|_| *kind == "projects"), user, role)?
+            }
             _ => return None,
         })
+    }
+
+    fn assignment(&mut self, request: &CloudRequest, project: Option<&str>, user: &str, role: &str) -> Option<Reply> {
+        let path = Value::from(request.path().join("/"));
+        if self.resources.list("assignments").contains(&path) {
+            return Some(unchanged(204, Value::Null));
+        }
+        let role = self.resources.find("roles", role).filter(|_| request.method() == "PUT")?["name"].clone();
+        let found = self.resources.find_mut("users", user)?;
+        found["roles"] = found["roles"].as_array().into_iter().flatten().cloned().chain([role]).collect();
+        if let Some(project) = project {
+            found["project_id"] = project.into();
+        }
+        self.resources.all("assignments").push(path);
+        Some(done(204, Value::Null, Outcome::Made, user.to_owned()))
     }
 }
 

@@ -17,7 +17,7 @@ use crate::backend::{
 
 /// The collections of each service. The key of a single resource is that of its collection without the `s`.
 const COLLECTIONS: [(Service, &[&str]); 7] = [
-    (Keystone, &["users", "projects", "domains", "trusts"]),
+    (Keystone, &["users", "projects", "domains", "trusts", "roles", "services", "endpoints"]),
     (Nova, &["flavors", "servers", "server_groups"]),
     (Cinder, &["volumes", "snapshots", "messages"]),
     (Glance, &["images"]),
@@ -97,7 +97,8 @@ impl Resources {
         let key = kind.trim_end_matches('s');
         let (id, rest) = match (request.method(), path) {
             ("GET", [_] | [_, "detail"]) => return Some(self.page(kind, request)),
-            ("POST", [_]) => return Some(self.create(service, kind, if service == Barbican { &request.body } else { &request.body[key] })),
+            ("POST", [_]) if matches!(service, Barbican | Glance) => return Some(self.create(service, kind, &request.body)),
+            ("POST", [_]) => return Some(self.create(service, kind, &request.body[key])),
             (_, [_, id, rest @ ..]) => (*id, rest),
             _ => return None,
         };
@@ -105,6 +106,10 @@ impl Resources {
         Some(match (request.method(), rest) {
             ("GET", []) if service == Glance => looked(resource.clone()),
             ("GET", []) => looked(json!({key: resource})),
+            ("PUT", ["file"]) if resource["status"] == "queued" => {
+                (resource["status"], resource["size"]) = ("active".into(), request.header("content-length").parse::<u64>().ok()?.into());
+                done(204, Value::Null, Outcome::Changed, id.to_owned())
+            }
             ("GET", ["payload"]) if request.header("accept") == "text/plain" => looked(resource["payload"].clone()),
             ("GET", ["payload"]) => service.error(406, "Wrong payload content-type."),
             ("PATCH", []) => {
@@ -154,9 +159,16 @@ impl Resources {
         if kind == "users" && self.list(kind).iter().any(is_same) {
             return service.error(409, "Duplicate entry found.");
         }
-        let created = self.add(kind, resource.clone());
-        let body =
-            if service == Barbican { json!({"secret_ref": created["secret_ref"]}) } else { json!({kind.trim_end_matches('s'): created}) };
+        let mut resource = resource.clone();
+        if service == Glance {
+            resource["status"] = "queued".into();
+        }
+        let created = self.add(kind, resource);
+        let body = match service {
+            Barbican => json!({"secret_ref": created["secret_ref"]}),
+            Glance => created.clone(),
+            _ => json!({kind.trim_end_matches('s'): created}),
+        };
         done(201, body, Outcome::Made, text(&created, "id").to_owned())
     }
 }

@@ -1,0 +1,61 @@
+//! Keeps a trial's ledger in a file, so that the next trial can delete the resources of one that was killed.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufRead as _, BufReader, Write as _},
+    path::{Path, PathBuf},
+};
+
+use infrastructure::{Entry, Ledger};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+/// One line of the file. The last complete one counts.
+#[derive(Serialize, Deserialize)]
+struct Line {
+    trial: String,
+    entries: Vec<Entry>,
+    next_serial: u64,
+}
+
+/// The locked file.
+#[derive(Debug)]
+pub(super) struct Journal {
+    path: PathBuf,
+    file: File,
+}
+
+impl Journal {
+    pub(super) fn open(path: &Path) -> Result<Self, String> {
+        let file = File::options().read(true).append(true).create(true).open(path).map_err(|error| failure(path, &error))?;
+        file.try_lock().map_err(|_| "another trial is running on this host".to_owned())?;
+        Ok(Self { path: path.to_owned(), file })
+    }
+
+    /// Returns the ID and the ledger of the last trial.
+    pub(super) fn last(&self) -> Result<Option<(Uuid, Ledger)>, String> {
+        let mut last = None;
+        for line in BufReader::new(&self.file).split(b'\n') {
+            last = serde_json::from_slice::<Line>(&line.map_err(|error| failure(&self.path, &error))?).ok().or(last);
+        }
+        Ok(last.and_then(|line| Some((line.trial.parse().ok()?, Ledger::restore(line.entries, [].into(), line.next_serial)))))
+    }
+
+    pub(super) fn append(&self, trial: &str, ledger: &Ledger) -> Result<(), String> {
+        let line = Line { trial: trial.to_owned(), entries: ledger.entries().cloned().collect(), next_serial: ledger.next_serial() };
+        let append = || {
+            // The newline comes first, because a kill may have cut the last line.
+            (&self.file).write_all(format!("\n{}", serde_json::to_string(&line)?).as_bytes())?;
+            self.file.sync_data()
+        };
+        append().map_err(|error| failure(&self.path, &error))
+    }
+
+    pub(super) fn remove(self) -> Result<(), String> {
+        fs::remove_file(&self.path).map_err(|error| failure(&self.path, &error))
+    }
+}
+
+fn failure(path: &Path, error: &io::Error) -> String {
+    format!("{}: {error}", path.display())
+}

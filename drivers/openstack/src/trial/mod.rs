@@ -1,0 +1,188 @@
+//! Boots one server as a template's worker would boot, learns which URLs it reaches, and deletes it.
+//!
+//! The server is in the project of the driver's user, and gets no valid token. `probes` lists the URLs for `probe.sh`, `server` has the
+//! resources, and `journal` records them before they are requested.
+
+mod journal;
+mod probes;
+mod server;
+
+use std::{path::Path, sync::Mutex};
+
+use drivers_core::{DesiredCluster, Error};
+use infrastructure::{Ledger, Spec, spec::NodeId};
+use labels::Label;
+use model::{
+    cluster::{Cluster, ClusterSpec},
+    id::ClusterId,
+    nodegroup::{DEFAULT_WORKER, NodeGroup, ROLE_WORKER},
+    template::TemplateSpec,
+    version::VERSION,
+};
+use openstack_client::{Session, nova};
+use tokio::time::{sleep, timeout};
+use uuid::Uuid;
+
+pub use self::probes::{Cause, Probe, Purpose};
+use self::{journal::Journal, server::Server};
+use crate::{Settings, networks, resolve, user_data};
+
+/// The labels that decide how a worker boots and what it reaches. Others may name resources that only a whole cluster has.
+const LABELS: [Label; 8] = [
+    labels::AVAILABILITY_ZONE,
+    labels::BOOT_VOLUME_SIZE,
+    labels::BOOT_VOLUME_TYPE,
+    labels::CONFIG_DRIVE,
+    labels::CONTAINER_INFRA_PREFIX,
+    labels::FIXED_SUBNET_CIDR,
+    labels::PORT_SECURITY,
+    labels::WORKER_SERVER_TYPE,
+];
+/// Enough for the results, and for the host keys that cloud-init prints after them.
+const CONSOLE_LINES: u32 = 300;
+
+/// The inputs of a trial.
+#[derive(Debug)]
+pub struct Trial<'a> {
+    /// The driver's settings.
+    pub settings: &'a Settings,
+    /// A session of the driver's user.
+    pub session: &'a Session,
+    /// The template.
+    pub template: &'a TemplateSpec,
+    /// A new ID for the resources' names.
+    pub id: Uuid,
+    /// The file that records the resources while they exist.
+    pub journal: &'a Path,
+    /// The Unix time in milliseconds.
+    pub now_ms: fn() -> u64,
+}
+
+/// The reason why a trial has no results.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// No server has run.
+    Creation(String),
+    /// The server has run, but reported nothing. This is the end of its console log.
+    Silence(String),
+    /// The caller has ended the trial.
+    Interrupted,
+}
+
+/// The result of a trial.
+#[derive(Debug)]
+pub struct Outcome {
+    /// The server's results.
+    pub probes: Result<Vec<Probe>, Failure>,
+    /// Whether all resources are gone.
+    pub deletion: Result<(), String>,
+}
+
+impl Trial<'_> {
+    /// Deletes the resources of a trial that was killed, and runs this one. It deletes its own even after `interrupt`.
+    ///
+    /// # Errors
+    /// Fails before it has created anything.
+    pub async fn run(&self, interrupt: impl Future<Output = ()>) -> Result<Outcome, String> {
+        let journal = Journal::open(self.journal)?;
+        if let Some((id, ledger)) = journal.last()? {
+            self.server(&journal, id, ledger, String::new()).delete().await?;
+        }
+        let (spec, probes, user_data) = match Box::pin(self.prepare()).await {
+            Ok(prepared) => prepared,
+            Err(error) => return journal.remove().and(Err(error.to_string())),
+        };
+        let server = self.server(&journal, self.id, Ledger::default(), user_data);
+        let probes = tokio::select! {
+            probes = self.boot(&server, &spec, &probes) => probes,
+            () = interrupt => Err(Failure::Interrupted),
+        };
+        let deletion = server.delete().await;
+        Ok(Outcome { probes, deletion: deletion.and_then(|()| journal.remove()) })
+    }
+
+    fn server<'a>(&'a self, journal: &'a Journal, id: Uuid, ledger: Ledger, user_data: String) -> Server<'a> {
+        let (session, now_ms, poll) = (self.session, self.now_ms, self.settings.cloud.poll);
+        Server { session, journal, now_ms, poll, trial: id.to_string(), user_data, ledger: Mutex::new(ledger) }
+    }
+
+    /// Returns a cluster of the template with one worker and no data volume.
+    fn cluster(&self) -> DesiredCluster {
+        let template = TemplateSpec { docker_volume_size: None, ..self.template.clone() };
+        let wanted = ClusterSpec {
+            labels: template.labels.clone(),
+            flavor_id: template.flavor_id.clone(),
+            fixed_network: template.fixed_network.clone(),
+            fixed_subnet: template.fixed_subnet.clone(),
+            floating_ip_enabled: template.floating_ip_enabled,
+            created_version: VERSION,
+            label_version: VERSION,
+            ..ClusterSpec::default()
+        };
+        let (name, role) = (DEFAULT_WORKER.to_owned(), ROLE_WORKER.to_owned());
+        let workers = NodeGroup { name, role, is_default: true, node_count: 1, ..NodeGroup::default() };
+        let cluster = Cluster {
+            id: ClusterId::new(self.id),
+            coe: template.coe.clone(),
+            driver: crate::NAME.to_owned(),
+            wanted,
+            ..Cluster::default()
+        };
+        DesiredCluster::new(&cluster, template, vec![workers])
+    }
+
+    /// Returns the resources, the probes and the user data.
+    async fn prepare(&self) -> Result<(Spec, Vec<Probe>, String), Error> {
+        let (settings, session, mut desired) = (self.settings, self.session, self.cluster());
+        let calls_cloud =
+            [labels::CLOUD_PROVIDER_ENABLED, labels::CINDER_CSI_ENABLED].iter().any(|label| label.is_on(&desired.spec.labels));
+        desired.spec.labels.retain(|name, _| LABELS.iter().any(|label| label.name == name));
+        let config = resolve::config(session, settings, &desired, None).await?;
+        let mut nodes = std::collections::BTreeMap::new();
+        for group in &desired.groups {
+            let mut node = resolve::machine(session, &config, &desired, group, &desired.template.image_id).await?.node;
+            node.name = format!("jeroboam-{}-trial", self.id);
+            nodes.insert(NodeId { group: "trial".to_owned(), index: 0 }, node);
+        }
+        let spec = Spec {
+            external_network: config.external_network.clone(),
+            network: config.network.clone(),
+            ipv6_subnet: None,
+            port_security: networks::has_port_security(&desired),
+            rules: Vec::new(),
+            balancer: None,
+            balancer_address: None,
+            paused: [].into(),
+            server_groups: [].into(),
+            nodes,
+            names: [].into(),
+        };
+        let granted = session.granted().await.map_err(resolve::failed("the catalog"))?;
+        let mut probes = vec![Probe::new(Purpose::Members, &settings.join_url, true), probes::of_registry(&config)];
+        probes.extend(probes::of_cloud(&granted.token.catalog, settings.cloud.region.as_deref(), calls_cloud));
+        // As for the join route, a proxy's password must not be in user data.
+        let proxies: String =
+            config.proxies.iter().map(|url| if url.contains(['@', '\n']) { "\n".to_owned() } else { format!("{url}\n") }).collect();
+        let files = [("trial", include_str!("probe.sh")), ("trial.urls", &probes::list(&probes)), ("trial.proxies", &proxies)];
+        let user_data = user_data::running("trial", &files, settings, &config, "trial");
+        Ok((spec, probes, user_data))
+    }
+
+    async fn boot(&self, server: &Server<'_>, spec: &Spec, probes: &[Probe]) -> Result<Vec<Probe>, Failure> {
+        let limit = self.settings.boot_timeout;
+        let late = |_| Err(format!("Nova has not started it within {} s", limit.as_secs()));
+        let id = timeout(limit, server.create(spec)).await.unwrap_or_else(late).map_err(Failure::Creation)?;
+        let mut last = String::new();
+        let results = async {
+            loop {
+                last = nova::console_log(self.session, &id, CONSOLE_LINES).await.unwrap_or_else(|error| error.to_string());
+                match probes::read(probes, &last) {
+                    Some(results) => return results,
+                    None => sleep(self.settings.cloud.poll).await,
+                }
+            }
+        };
+        let results = timeout(limit, results).await;
+        results.map_err(|_| Failure::Silence(last.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default().to_owned()))
+    }
+}

@@ -1,0 +1,110 @@
+//! The URLs that a trial's server tries, and their results in its console log.
+
+use std::collections::BTreeMap;
+
+use openstack_client::{Catalog, Interface, Target};
+
+use crate::{kubeadm::DEFAULT_REGISTRY, state::Config};
+
+const MARK: &str = "jeroboam-trial ";
+/// The services that add-ons call.
+const SERVICES: [Target; 5] = [Target::KEYSTONE, Target::NOVA, Target::NEUTRON, Target::CINDER, Target::OCTAVIA];
+
+/// The reason for which a node needs a URL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// The join route.
+    Members,
+    /// The public endpoint of the service with this name.
+    Cloud(&'static str),
+    /// The registry of Kubernetes' images.
+    Registry,
+}
+
+/// The cause of a failed request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The name was not resolved.
+    Dns,
+    /// The server's certificate is not trusted, or is for another name.
+    Certificate,
+    /// The response is not the expected service's.
+    Response,
+    /// There was no connection, or no response in time.
+    Connection,
+}
+
+/// The result of one request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Probe {
+    /// The purpose.
+    pub purpose: Purpose,
+    /// The URL.
+    pub url: String,
+    /// Whether a cluster of the template fails without it.
+    pub is_required: bool,
+    /// The cause and the message of a failure.
+    pub failure: Option<(Cause, String)>,
+}
+
+impl Probe {
+    pub(super) fn new(purpose: Purpose, url: &str, is_required: bool) -> Self {
+        Self { purpose, url: url.to_owned(), is_required, failure: None }
+    }
+
+    fn name(&self) -> &'static str {
+        match self.purpose {
+            Purpose::Members => "members",
+            Purpose::Cloud(name) => name,
+            Purpose::Registry => "registry",
+        }
+    }
+}
+
+pub(super) fn of_cloud(catalog: &Catalog, region: Option<&str>, is_required: bool) -> impl Iterator<Item = Probe> {
+    let url = move |service: Target| catalog.endpoint(service.kinds, Interface::Public, region);
+    SERVICES.into_iter().filter_map(move |service| Some(Probe::new(Purpose::Cloud(service.name), url(service)?, is_required)))
+}
+
+pub(super) fn of_registry(config: &Config) -> Probe {
+    let host = config.options.registry.split('/').next().filter(|host| !host.is_empty()).unwrap_or(DEFAULT_REGISTRY);
+    // A registry with TLS responds to plain HTTP too, with an error.
+    let scheme = if host == config.options.insecure_registry { "http" } else { "https" };
+    Probe::new(Purpose::Registry, &format!("{scheme}://{host}/v2/"), true)
+}
+
+/// Returns the file `trial.urls`. The join client has its URL already.
+pub(super) fn list(probes: &[Probe]) -> String {
+    probes.iter().filter(|probe| probe.purpose != Purpose::Members).map(|probe| format!("{} {}\n", probe.name(), probe.url)).collect()
+}
+
+/// Returns the probes with their results, once the log has all.
+pub(super) fn read(probes: &[Probe], console: &str) -> Option<Vec<Probe>> {
+    let results = BTreeMap::from_iter(console.lines().filter_map(|line| line.split_once(MARK)?.1.trim_end().split_once(' ')));
+    // kubeadm pulls nothing if the image has the control plane.
+    let is_preloaded = results.get("images")?.parse::<u32>().is_ok_and(|count| count > 0);
+    let complete = |probe: &Probe| {
+        let is_required = probe.is_required && !(probe.purpose == Purpose::Registry && is_preloaded);
+        Some(Probe { failure: failure(results.get(probe.name())?), is_required, ..probe.clone() })
+    };
+    probes.iter().map(complete).collect()
+}
+
+/// The numbers are curl's exit codes.
+fn failure(result: &str) -> Option<(Cause, String)> {
+    let message = result.chars().filter(|char| !char.is_control()).collect::<String>();
+    if let Some(status) = message.strip_prefix("status ").filter(|status| *status != "000") {
+        return status.starts_with('5').then(|| (Cause::Response, format!("the response has the status {status}")));
+    }
+    if let Some(status) = message.strip_prefix("foreign ") {
+        return Some((Cause::Response, format!("the response has the status {status}, and is not that of a member")));
+    }
+    let cause = match message.strip_prefix("curl: (").and_then(|rest| rest.split_once(')')) {
+        Some(("5" | "6", _)) => Cause::Dns,
+        Some(("28", text)) if text.contains("Resolving") => Cause::Dns,
+        Some(("51" | "60" | "77", _)) => Cause::Certificate,
+        Some(("35", _)) => Cause::Response,
+        _ => Cause::Connection,
+    };
+    Some((cause, message))
+}

@@ -1,0 +1,59 @@
+//! The output of `jeroboam setup`. Field names are part of the `--json` format.
+
+use std::path::Path;
+
+use serde::Serialize;
+
+use crate::import::printable;
+
+/// Where the package installs it.
+const PLAYBOOK: &str = "/usr/share/jeroboam/ansible/site.yml";
+
+/// A plan, or the result of a run.
+#[derive(Debug, Serialize)]
+pub(crate) struct Report {
+    plan: bool,
+    /// A sentence about the cloud.
+    cloud: String,
+    pub(crate) actions: Vec<String>,
+    /// Set while the members do not respond.
+    pub(crate) waiting: Option<Waiting>,
+    pub(super) notes: Vec<String>,
+}
+
+/// The part of the setup that needs the members.
+#[derive(Debug, Serialize)]
+pub(crate) struct Waiting {
+    pub(super) reason: String,
+    pub(super) actions: Vec<String>,
+}
+
+fn list(heading: &str, items: &[String]) -> String {
+    let lines: String = items.iter().map(|item| format!("  - {}\n", printable(item))).collect();
+    if items.is_empty() { lines } else { format!("{heading}:\n{lines}") }
+}
+
+impl Report {
+    pub(super) const fn new(plan: bool, cloud: String) -> Self {
+        Self { plan, cloud, actions: Vec::new(), waiting: None, notes: Vec::new() }
+    }
+
+    pub(crate) fn plan_text(&self) -> String {
+        let later = self.waiting.as_ref().map(|waiting| list("Once the members run", &waiting.actions)).unwrap_or_default();
+        format!("{}\n{}{later}{}", printable(&self.cloud), list("Plan", &self.actions), list("Notes", &self.notes))
+    }
+
+    pub(crate) fn result_text(&self, directory: &Path) -> String {
+        let (directory, count) = (directory.display(), self.actions.len());
+        // A run that has changed something has shown its notes with the plan.
+        let done = if count == 0 { list("Notes", &self.notes) + "Nothing was changed." } else { format!("Done: {count} of {count}.") };
+        match &self.waiting {
+            Some(Waiting { reason, .. }) => format!(
+                "{done} The members do not respond yet: {}\nInstall them, and then run `jeroboam setup --dir {directory}` again:\n\n    \
+                 ansible-playbook -i {directory}/inventory.yml {PLAYBOOK} -e jeroboam_package=FILE\n",
+                printable(reason)
+            ),
+            None => format!("{done} To check the way from a server to the members, run `jeroboam doctor --trial` on one of their hosts.\n"),
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Finds out which services the cloud has, and designs a template that fits them.
+
+use openstack_client::{Collection, Interface, Session, Target, glance::Image, nova};
+use serde_json::{Value, json};
+
+use super::{Choices, Run, failed, usage};
+use crate::Error;
+
+const REQUIRED: [Target; 3] = [Target::NOVA, Target::NEUTRON, Target::GLANCE];
+/// kubeadm's minimum, and the size that leaves room for add-ons: MiB of memory and GB of disk.
+const SIZES: [(u64, u64); 2] = [(4096, 20), (2048, 10)];
+const VOLUME_GB: u32 = 20;
+
+/// The cloud, as the administrator's token shows it.
+#[derive(Debug)]
+pub(super) struct Survey {
+    pub(super) auth_url: String,
+    pub(super) region: String,
+    pub(super) interface: Interface,
+    pub(super) has_cinder: bool,
+    pub(super) has_octavia: bool,
+}
+
+impl Survey {
+    pub(super) async fn of(session: &Session) -> Result<Self, Error> {
+        let token = session.granted().await.map_err(failed)?.token.clone();
+        if token.project.is_none() || !token.roles.iter().any(|role| role.name == "admin") {
+            return Err(usage(format!("the setup needs the role admin in a project, which this login of {} lacks", token.user.name)));
+        }
+        let (interface, region) = session.place();
+        let region = match (region, token.catalog.regions(Target::NOVA.kinds, interface).as_slice()) {
+            (Some(region), _) => region.to_owned(),
+            (None, [only]) => (*only).to_owned(),
+            (None, []) => return Err(Error::Refused(format!("the catalog has no {} endpoint of Nova in any region", interface.as_str()))),
+            (None, all) => return Err(usage(format!("the cloud has the regions {}; choose one with --os-region-name", all.join(", ")))),
+        };
+        let has = |service: Target| token.catalog.endpoint(service.kinds, interface, Some(&region)).is_some();
+        if let Some(service) = REQUIRED.into_iter().find(|service| !has(*service)) {
+            return Err(Error::Refused(format!(
+                "clusters need {}, which has no {} endpoint in {region}",
+                service.name,
+                interface.as_str()
+            )));
+        }
+        let (has_cinder, has_octavia) = (has(Target::CINDER), has(Target::OCTAVIA));
+        Ok(Self { auth_url: session.auth_url().to_owned(), region, interface, has_cinder, has_octavia })
+    }
+
+    /// Identifies the cloud.
+    pub(super) fn cloud(&self) -> String {
+        format!("{} at {}", self.region, self.auth_url)
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let features = [("TLS", self.auth_url.starts_with("https:")), ("Cinder", self.has_cinder), ("Octavia", self.has_octavia)];
+        let [tls, cinder, octavia] = features.map(|(name, is_there)| format!("{}{name}", if is_there { "" } else { "no " }));
+        format!("The region {} has {tls}, {cinder} and {octavia}.", self.cloud())
+    }
+}
+
+impl Run<'_> {
+    /// Returns the body of the request for the template.
+    pub(super) async fn design_template(&self, choices: &Choices, image: &Image) -> Result<Value, Error> {
+        let (session, survey) = (&self.setup.session, &self.survey);
+        let flavor = flavor(session, choices.flavor.as_deref(), image).await?;
+        let mut template = json!({
+            "name": image.name.as_ref().unwrap_or(&image.id), "public": true, "coe": "kubernetes", "driver": drivers_openstack::NAME,
+            "image_id": image.id, "flavor_id": flavor.name, "master_flavor_id": flavor.name,
+            "external_network_id": external_network(session, choices.external_network.as_deref()).await?,
+            "master_lb_enabled": survey.has_octavia || image.has_keepalived(), "labels": {},
+        });
+        if let Some(address) = choices.dns_nameserver {
+            template["dns_nameserver"] = address.to_string().into();
+        }
+        if survey.has_cinder {
+            template["docker_volume_size"] = VOLUME_GB.into();
+        }
+        match (flavor.disk, survey.has_cinder) {
+            (0, true) => template["labels"]["boot_volume_size"] = image.min_disk.unwrap_or(0).max(VOLUME_GB.into()).to_string().into(),
+            (0, false) => return Err(usage(format!("the flavor {} has no disk, and the cloud has no Cinder", flavor.name))),
+            _ => {}
+        }
+        match (survey.has_octavia, image.has_keepalived()) {
+            (true, _) => {}
+            (false, true) => template["labels"]["master_lb_type"] = "keepalived".into(),
+            (false, false) => self.note("without Octavia, several masters need an image with the property keepalived=true".to_owned()),
+        }
+        if !survey.has_cinder {
+            self.note("without Cinder, only a cluster with three masters can be upgraded".to_owned());
+        }
+        Ok(template)
+    }
+}
+
+async fn flavor(session: &Session, given: Option<&str>, image: &Image) -> Result<nova::Flavor, Error> {
+    let mut flavors = nova::flavors(session).await.map_err(failed)?;
+    flavors.retain(|flavor| !flavor.is_disabled);
+    if let Some(ident) = given {
+        let found = flavors.into_iter().find(|flavor| flavor.id == ident || flavor.name == ident);
+        return found.ok_or_else(|| usage(format!("--flavor: there is no public flavor {ident}")));
+    }
+    flavors.sort_by_key(|flavor| (flavor.ram, flavor.vcpus, flavor.disk));
+    let smallest = |(ram, disk): (u64, u64)| {
+        let (ram, disk) = (ram.max(image.min_ram.unwrap_or(0)), disk.max(image.min_disk.unwrap_or(0)));
+        flavors.iter().find(|flavor| flavor.vcpus >= 2 && flavor.ram >= ram && flavor.disk >= disk).cloned()
+    };
+    let missing = "no public flavor has 2 CPUs, 2 GiB of memory and a disk of 10 GB; create one, or name one with --flavor";
+    SIZES.into_iter().find_map(smallest).ok_or_else(|| usage(missing))
+}
+
+/// Returns an ID, because a tenant may give a network of its own the same name.
+async fn external_network(session: &Session, given: Option<&str>) -> Result<Value, Error> {
+    let all = Collection::NETWORKS.list(session, &[("router:external", "True")]).await.map_err(failed)?;
+    let is_wanted = |network: &&Value| match given {
+        Some(ident) => network["id"] == ident || network["name"] == ident,
+        None => all.len() == 1 || network["is_default"] == true,
+    };
+    if let [network] = Vec::from_iter(all.iter().filter(is_wanted))[..] {
+        return Ok(network["id"].clone());
+    }
+    let name = |network: &Value| format!("{} ({})", network["name"], network["id"].as_str().unwrap_or_default());
+    let names = if all.is_empty() { "none".to_owned() } else { Vec::from_iter(all.iter().take(10).map(name)).join(", ") };
+    Err(usage(format!("name one external network with --external-network; the cloud has {names}")))
+}

@@ -1,0 +1,260 @@
+//! `jeroboam setup` and `jeroboam doctor --trial` on the fake cloud. `cargo xtask test-setup` runs them on a real one.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    process::{Command, Output, Stdio},
+};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use testkit::backend::{
+    Backend,
+    cloud::{PASSWORD, REGION, Service},
+};
+
+use crate::{Member, complaint, group::wait_until, jeroboam, member::block_on, said};
+
+const IMAGE: &str = "node-v1.34.3";
+
+struct Site {
+    backend: Backend,
+    directory: TempDir,
+    member: Member,
+}
+
+impl Site {
+    fn new() -> Self {
+        let (backend, directory) = (block_on(Backend::start_cloud()).unwrap(), tempfile::tempdir().unwrap());
+        backend.cloud(|cloud| {
+            cloud.resources.add("networks", json!({"name": "public", "router:external": true}));
+            for (name, vcpus, ram, disk) in
+                [("tiny", 1, 4096, 20), ("large", 4, 8192, 80), ("medium", 2, 4096, 40), ("diskless", 2, 4096, 0)]
+            {
+                cloud.resources.add("flavors", json!({"name": name, "vcpus": vcpus, "ram": ram, "disk": disk}));
+            }
+            for name in ["admin", "member"] {
+                cloud.resources.add("roles", json!({"name": name}));
+            }
+        });
+        fs::write(directory.path().join(format!("{IMAGE}.qcow2")), b"QFI\xfb and so on").unwrap();
+        Self { backend, member: Member::new(directory.path()), directory }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    fn run_as(&self, user: &str, options: &str) -> Output {
+        let login = [("AUTH_URL", self.backend.identity()), ("USERNAME", user.to_owned()), ("PROJECT_NAME", user.to_owned())];
+        let mut command = jeroboam(&["setup", "--json"]);
+        command.args(options.split_whitespace()).envs(login.map(|(name, value)| (format!("OS_{name}"), value)));
+        command.env("OS_PASSWORD", PASSWORD).current_dir(self.directory.path()).output().unwrap()
+    }
+
+    fn run(&self, options: &str) -> Value {
+        serde_json::from_str(&said(&self.run_as("admin", options))).unwrap()
+    }
+
+    fn first_options(&self) -> String {
+        format!("--members 127.0.0.1 --api-url https://{} --image {IMAGE}.qcow2", self.member.address)
+    }
+
+    /// Installs the files as the Ansible role does, and starts the member.
+    fn start(&mut self) {
+        let config = fs::read_to_string(self.path("site/etc/jeroboam.toml")).unwrap().replace("MEMBER_ADDRESS", "127.0.0.1");
+        let config = config
+            .replace("/etc/jeroboam/tls", "/etc/jeroboam/../pki/member-1")
+            .replace("/etc/jeroboam", self.path("site/etc").to_str().unwrap());
+        fs::write(self.path("member.toml"), config).unwrap();
+        (self.member.config, self.member.tls) =
+            (testkit::member::Config::FlagsOver(self.path("member.toml")), Some(self.path("site/pki/member-1")));
+        self.member.set("autoscaler.listen", &format!("127.0.0.1:{}", crate::free_port()));
+        self.member.start(&["--bootstrap"]);
+        self.member.status();
+        wait_until("the member has registered its driver", || said(&self.member.ask(&["member", "list"])).contains("openstack"));
+    }
+
+    fn list(&self, kind: &str) -> Vec<Value> {
+        self.backend.cloud(|cloud| cloud.resources.list(kind).to_vec())
+    }
+
+    fn state(&self) -> (Vec<Vec<Value>>, BTreeMap<PathBuf, Vec<u8>>) {
+        let kinds = ["users", "projects", "domains", "roles", "assignments", "services", "endpoints", "images"];
+        (kinds.map(|kind| self.list(kind)).to_vec(), files(&self.path("site")))
+    }
+
+    fn trial(&self) -> Command {
+        let mut doctor =
+            crate::member::isolated(self.member.cli().command(&["doctor", "--json", "--trial", "--set=drivers.openstack.poll=20ms"]));
+        doctor.stdout(Stdio::piped()).stderr(Stdio::null());
+        doctor
+    }
+
+    /// Returns the findings of a trial whose server prints these lines.
+    fn trial_with(&self, console: &[&str]) -> Vec<Value> {
+        let mut doctor = self.trial().spawn().unwrap();
+        let console: String = console.iter().map(|line| format!("[ 7.1] cloud-init: jeroboam-trial {line}\r\n")).collect();
+        wait_until("the trial has ended", || {
+            self.backend.cloud(|cloud| cloud.resources.all("servers").iter_mut().for_each(|server| server["console"] = json!(console)));
+            doctor.try_wait().unwrap().is_some()
+        });
+        let findings: Vec<Value> = serde_json::from_slice(&doctor.wait_with_output().unwrap().stdout).unwrap();
+        findings.into_iter().filter(|finding| finding["about"] == "trial").collect()
+    }
+}
+
+fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(directory).into_iter().flatten().map(|entry| entry.unwrap().path());
+    paths.flat_map(|path| fs::read(&path).map_or_else(|_| files(&path), |content| [(path.clone(), content)].into())).collect()
+}
+
+#[test]
+fn two_runs_lead_to_a_template_and_a_third_changes_nothing() {
+    let mut site = Site::new();
+    site.backend.cloud(|cloud| cloud.catalog.retain(|endpoint| ![Service::Cinder, Service::Octavia].contains(&endpoint.service)));
+    let (empty, plan) = (site.state(), site.run(&format!("{} --plan", site.first_options())));
+    assert_eq!(site.state(), empty);
+    assert_eq!(site.run(&site.first_options())["actions"], plan["actions"]);
+    assert_eq!(site.list("images")[0]["kube_version"], "v1.34.3");
+    assert!(site.list("endpoints").is_empty(), "the members do not run yet");
+    assert_eq!(site.run_as("admin", "").status.code(), Some(6));
+
+    site.start();
+    let template = format!("publish the template {IMAGE}, with the flavor medium, no volumes and no load balancer");
+    assert_eq!(site.run("")["actions"][0], template);
+    assert_eq!(site.list("endpoints").len(), 2);
+    let done = site.state();
+    for options in [String::new(), site.first_options()] {
+        assert_eq!((&site.run(&options)["actions"], &site.state()), (&json!([]), &done));
+    }
+    assert_eq!(fs::metadata(site.path("site")).unwrap().permissions().mode() & 0o777, 0o700);
+    assert!(done.1.values().all(|content| !String::from_utf8_lossy(content).contains(PASSWORD)));
+}
+
+#[test]
+fn magnum_s_endpoint_is_replaced_only_on_request() {
+    let mut site = Site::new();
+    site.backend.cloud(|cloud| {
+        let service = cloud.resources.add("services", json!({"type": "container-infra"}));
+        for region in [REGION, "elsewhere"] {
+            let url = "http://magnum.example:9511/v1";
+            cloud.resources.add("endpoints", json!({"service_id": service["id"], "interface": "public", "region_id": region, "url": url}));
+        }
+    });
+    let magnum = site.list("endpoints");
+    site.run(&format!("{} --replace-endpoint", site.first_options()));
+    site.start();
+    let report = site.run("");
+    assert!(report["actions"][0].as_str().unwrap().ends_with("volumes of 20 GB and a load balancer"), "{report}");
+    assert!(report["notes"].to_string().contains("--replace-endpoint"), "{report}");
+    assert_eq!(site.list("endpoints"), magnum);
+    site.run("--replace-endpoint");
+    let (endpoints, url) = (site.list("endpoints"), format!("https://{}/v1", site.member.address));
+    assert_eq!(Vec::from_iter(endpoints.iter().map(|endpoint| endpoint["url"] == url)), [true, false, true]);
+}
+
+/// Takes each thing that a whole run creates away, as if the run had been killed before it.
+#[test]
+fn a_run_completes_any_other() {
+    let site = Site::new();
+    site.run(&site.first_options());
+    let whole = site.state();
+    for name in ["etc/jeroboam.toml", "etc/api.pem", "etc/node-ca.pem", "api-ca.pem", "inventory.yml", "pki/member-1"] {
+        let path = site.path(&format!("site/{name}"));
+        fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).unwrap();
+        site.run("");
+        assert!(site.state().1.keys().eq(whole.1.keys()), "{name}");
+    }
+    site.backend.cloud(|cloud| {
+        cloud.resources.all("users").retain(|user| user["name"] != "jeroboam");
+        cloud.resources.all("images")[0]["status"] = "queued".into();
+    });
+    assert!(complaint(&site.run_as("admin", "")).contains("is queued"));
+    site.run(&site.first_options());
+    let password = fs::read_to_string(site.path("site/etc/service.password")).unwrap();
+    assert_eq!((&site.list("users").pop().unwrap()["password"], &site.list("images")), (&json!(password), &whole.0[7]));
+}
+
+#[test]
+fn a_refusal_changes_nothing() {
+    let site = Site::new();
+    let refuses = |user: &str, options: &str, reason: &str| {
+        let (before, output) = (site.state(), site.run_as(user, options));
+        assert!(complaint(&output).contains(reason), "{options}: {output:?}");
+        assert_eq!(site.state(), before, "{options}");
+    };
+    fs::write(site.path("packed.qcow2"), b"\xfd7zXZ").unwrap();
+    let (first, bare) = (site.first_options(), "--members 127.0.0.1 --api-url https://127.0.0.1:1024");
+    refuses("demo", &first, "needs the role admin");
+    for (options, reason) in [
+        ("", "needs --members and --api-url"),
+        (&format!("{bare} --members 127.0.0.1"), "different hosts"),
+        (&format!("{bare} --dir ."), "has files"),
+        (&format!("{bare} --user conductor"), "has a user conductor already"),
+        (&format!("{bare} --user Default"), "has tenants"),
+        (&format!("{bare} --domain nowhere"), "no domain nowhere"),
+        (&format!("{bare} --image packed.qcow2"), "neither qcow2"),
+        (&format!("{bare} --image missing"), "neither a file nor a public image"),
+        (&format!("{first} --image-property name=x"), "cannot set name"),
+        (&format!("{first} --flavor huge"), "no public flavor huge"),
+        (&format!("{first} --external-network private"), "the cloud has \"public\""),
+    ] {
+        refuses("admin", options, reason);
+    }
+    site.run(&first);
+    let own = "--tls-certificate site/etc/api.pem --tls-key site/etc/api.pem";
+    fs::write(site.path(&format!("{IMAGE}.qcow2")), b"QFI\xfb, but another").unwrap();
+    for (options, reason) in [
+        ("--api-url https://127.0.0.2", "another --api-url"),
+        ("--members 127.0.0.2", "other --members"),
+        ("--user other", "the user jeroboam"),
+        (&first, "another image named"),
+        (
+            "--dir new --user new --members 127.0.0.1 --api-url https://127.0.0.2 --tls-certificate site/etc/api.pem --tls-key site/etc/api.pem",
+            "do not serve 127.0.0.2",
+        ),
+        ("--tls-certificate site/etc/api.pem --tls-key site/pki/ca.key", "do not serve 127.0.0.1"),
+    ] {
+        refuses("admin", options, reason);
+    }
+    site.run(&format!("{bare} --dir own --user own {own} --tls-ca site/api-ca.pem"));
+    assert_eq!(fs::read(site.path("own/etc/node-ca.pem")).unwrap(), fs::read(site.path("site/api-ca.pem")).unwrap());
+    fs::write(site.path("site/etc/service.password"), "wrong").unwrap();
+    refuses("admin", "", "its login with the password in site/etc/service.password failed");
+}
+
+#[test]
+fn a_trial_names_each_failure_and_leaves_nothing() {
+    let mut site = Site::new();
+    site.run(&site.first_options());
+    site.start();
+    assert_eq!(site.trial_with(&[])[0]["found"], "there is no public template for Kubernetes");
+    site.run("");
+    let resources = || ["servers", "networks", "subnets", "routers", "ports", "floatingips", "security_groups"].map(|kind| site.list(kind));
+    let before = resources();
+
+    let mut killed = site.trial().spawn().unwrap();
+    wait_until("the server exists", || !site.list("servers").is_empty());
+    assert_eq!(site.trial_with(&[])[0]["found"], "another trial is running on this host");
+    killed.kill().and_then(|()| killed.wait()).unwrap();
+
+    let services = ["Keystone status 200", "Nova status 401", "Neutron status 200", "Cinder status 200", "Octavia status 300"];
+    let reachable = [&services[..], &["members status 200", "registry status 401", "images 0"]].concat();
+    for (lines, verdict, fix) in [
+        (&["members curl: (60) SSL certificate problem: unable to get local issuer certificate"][..], "mend", "node_ca_file"),
+        (&["members curl: (28) Failed to connect to a port 9511 after 10001 ms: Timeout was reached"], "mend", "open its port"),
+        (&["members foreign 404"], "mend", "the members' TLS port"),
+        (&["registry curl: (6) Could not resolve host: registry.k8s.io"], "mend", "dns_nameserver"),
+        (&["registry curl: (7) Failed to connect", "images 3"], "note", "container_infra_prefix"),
+        (&["Nova status 503"], "note", "only add-ons"),
+    ] {
+        let findings = site.trial_with(&[&reachable, lines].concat());
+        let problems = Vec::from_iter(findings.iter().filter(|finding| finding["verdict"] != "good"));
+        assert!(findings.len() == 8 && problems.len() == 1, "{findings:?}");
+        assert!(problems[0]["verdict"] == verdict && problems[0]["cure"].as_str().unwrap().contains(fix), "{problems:?}");
+        assert_eq!(resources(), before);
+    }
+}
