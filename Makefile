@@ -1,5 +1,5 @@
 # Aliases of `cargo xtask`; xtask/src/tasks.rs declares the tasks.
-.PHONY: help demo up down package test test-full test-console check lint bench bench-backup chaos fuzz planted measure swarm kubernetes kubelet helm boot openstack conformance import-magnum monitoring doc
+.PHONY: help demo up down package release manual test test-full test-console check lint bench bench-backup chaos fuzz planted measure swarm kubernetes kubelet helm boot openstack conformance import-magnum monitoring doc
 .DEFAULT_GOAL := help
 export PATH := $(PATH):$(HOME)/.cargo/bin
 SUDO = $(if $(filter 0,$(shell id -u)),,sudo)
@@ -11,6 +11,8 @@ demo: ; @$(XTASK) demo
 up: ; @$(XTASK) up
 down: ; @$(XTASK) down
 package: ; @$(XTASK) package
+release: ; @$(XTASK) release
+manual: ; @$(XTASK) manual
 lint: ; @$(XTASK) lint
 check: ; @$(XTASK) check
 test: ; @$(XTASK) test

@@ -12,6 +12,7 @@ const LIMIT: u64 = 900;
 
 /// For packages that have no program of their name: a program or a file that shows them to be there, from Debian or elsewhere.
 const PROBES: &[(&str, &str)] = &[
+    ("ansible-core", "ansible-playbook"),
     ("busybox-static", "/bin/busybox"),
     ("ca-certificates", "/etc/ssl/certs/ca-certificates.crt"),
     ("containernetworking-plugins", "/usr/lib/cni/bridge"),

@@ -4,12 +4,13 @@ use anyhow::{Result, ensure};
 
 use crate::files;
 
-/// Parts of reasons. The last two depend on the host.
+/// Parts of reasons. The last three depend on the host.
 const EVERYWHERE: &[&str] = &[
     "`make kubelet` runs it",
     "`make measure` runs it",
     "`make openstack` has",
     "JEROBOAM_TEST_NODES is not set",
+    "installing actionlint",
     "this machine is on no network",
     "this machine writes no core dumps",
 ];

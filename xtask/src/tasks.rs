@@ -104,6 +104,8 @@ const TASKS: &[Task] = &[
         needs: &[], run: |_| virtual_machine::run() },
     Task { usage: "test-kubeadm", duration: "4 min", summary: "a Kubernetes cluster boots with kubeadm on the test cloud, and serves a Deployment",
         needs: &[Compilers], run: |_| integrations::kubeadm() },
+    Task { usage: "test-setup [STEP…]", duration: "12 min", summary: "the tutorial, the Ansible role and doctor's trial on the test cloud; steps use a running one",
+        needs: &[Compilers, DPKG], run: integrations::setup },
     Task { usage: "test-openstack [OPTION…]", duration: "3 h", summary: "drivers and members on a real OpenStack; then clusters on the test cloud",
         needs: &[Compilers, TOOLS], run: integrations::openstack },
     Task { usage: "conformance [tempest] [opentofu] [horizon] | --record-magnum", duration: "5 min", summary: "Magnum's tempest plugin, OpenTofu and Horizon",
@@ -114,7 +116,7 @@ const TASKS: &[Task] = &[
         needs: &[Compilers], run: |_| integrations::import_magnum() },
     Task { usage: "test-install deb|image|git [DIRECTORY]", duration: "1 min", summary: "installs as a user would, and kills the leader of three members",
         needs: &[Compilers, Docker], run: test_install },
-    Task { usage: "check-docs [links] [config] [quickstart]", duration: "1 min", summary: "checks the manual",
+    Task { usage: "check-docs [links] [contents] [config] [quickstart]", duration: "1 min", summary: "checks the manual",
         needs: &[Compilers], run: docs::check },
     Task { usage: "bench [BENCHMARK [OPTION…]]", duration: "90 min", summary: "beside etcd and Magnum, and with thousands of clusters; `bench --help` lists all",
         needs: &[Compilers], run: measure::bench },
@@ -126,7 +128,11 @@ const TASKS: &[Task] = &[
     Task { usage: "down", duration: "", summary: "stops them, and deletes their data and their clusters",
         needs: &[], run: |_| playground::down() },
     Task { usage: "package [DIRECTORY]", duration: "", summary: "builds a Debian package and an OCI image into dist/",
-        needs: &[Compilers, DPKG], run: |arguments| package::build(&optional(arguments)?.map_or_else(|| files::checkout("dist"), files::argument)) },
+        needs: &[Compilers, DPKG], run: |arguments| package::build(&directory(arguments, "dist")?) },
+    Task { usage: "release [DIRECTORY]", duration: "", summary: "builds all files of a release into dist/release, with SBOMs and checksums",
+        needs: &[Compilers, DPKG], run: |arguments| package::release::build(&directory(arguments, "dist/release")?) },
+    Task { usage: "manual [DIRECTORY]", duration: "", summary: "builds the manual as HTML into dist/manual",
+        needs: &[], run: |arguments| docs::book::build(&directory(arguments, "dist/manual")?) },
     Task { usage: "doc", duration: "", summary: "builds the developers' manual",
         needs: &[Compilers], run: |_| docs::rustdoc() },
     Task { usage: "cargo ARGUMENT…", duration: "", summary: "runs Cargo with the target directory and the RocksDB of the other tasks",
@@ -139,6 +145,8 @@ const TASKS: &[Task] = &[
         needs: &[Packages(&["ca-certificates"]), Docker], run: node_image },
     Task { usage: "config-reference", duration: "", summary: "generates docs/reference/configuration.md",
         needs: &[], run: |_| docs::write_reference() },
+    Task { usage: "command-reference", duration: "", summary: "generates docs/reference/commands.md",
+        needs: &[Compilers], run: |_| docs::write_commands() },
     Task { usage: "vectors", duration: "", summary: "records the decisions of oslo.policy in api/tests/policy",
         needs: &[], run: |_| recordings::policy_vectors(false) },
     Task { usage: "record-compat [COMMIT]", duration: "", summary: "records a fixture of the compatibility gate",
@@ -191,6 +199,11 @@ fn optional<'a>(arguments: &[&'a str]) -> Result<Option<&'a str>> {
     Ok(arguments.first().copied())
 }
 
+/// The only argument, or else `default` in the checkout.
+fn directory(arguments: &[&str], default: &str) -> Result<String> {
+    Ok(optional(arguments)?.map_or_else(|| files::checkout(default), files::argument))
+}
+
 /// For `env $(cargo xtask SERVICE env) COMMAND`.
 fn print(variables: Variables) -> Result<()> {
     variables.iter().for_each(|(name, value)| println!("{name}={value}"));
@@ -199,7 +212,7 @@ fn print(variables: Variables) -> Result<()> {
 
 fn test_install(arguments: &[&str]) -> Result<()> {
     let (method, rest) = arguments.split_first().ok_or(Usage)?;
-    installation::test(method, &optional(rest)?.map_or_else(|| files::checkout("dist"), files::argument))
+    installation::test(method, &directory(rest, "dist")?)
 }
 
 fn node_image(arguments: &[&str]) -> Result<()> {

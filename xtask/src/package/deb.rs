@@ -27,6 +27,9 @@ pub(super) fn build(Build { binary, version, commit, time }: &Build, output: &st
     for (from, to, mode) in FILES.into_iter().chain([(binary.as_str(), "usr/bin/jeroboam", 0o755)]) {
         install(from, &format!("{root}/{to}"), mode)?;
     }
+    for file in cmd!("find site.yml roles -type f").directory(&files::checkout("deploy/ansible")).read()?.lines() {
+        install(&format!("deploy/ansible/{file}"), &format!("{root}/usr/share/jeroboam/ansible/{file}"), 0o644)?;
+    }
     files::write(&format!("{root}/DEBIAN/conffiles"), "/etc/jeroboam/jeroboam.toml\n")?;
     let copyright = format!("{COPYRIGHT}\nThe web console includes xterm.js, under the MIT license:\n\n{}", files::read(XTERM_LICENSE)?);
     files::write(&format!("{root}/usr/share/doc/jeroboam/copyright"), copyright)?;

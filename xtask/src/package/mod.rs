@@ -1,7 +1,9 @@
-//! The release binary as a Debian package and as an OCI image.
+//! The release binary as a Debian package and as an OCI image, and the other files of a [`release`].
 
 mod deb;
 pub(crate) mod oci;
+pub(crate) mod release;
+mod sbom;
 
 use anyhow::{Context, Result};
 
@@ -39,13 +41,29 @@ pub(crate) fn build(output: &str) -> Result<()> {
 }
 
 pub(crate) fn pack(binary: &str, output: &str) -> Result<()> {
-    let (_directory, work) = files::temporary()?;
-    // Symbols stay, so that backtraces and profiles name functions.
-    cmd!("strip --strip-debug -o {work}/jeroboam {binary}").run()?;
-    let build = Build::of(&format!("{work}/jeroboam"))?;
-    files::create_directory(output)?;
+    let (_directory, build) = stripped(binary, output)?;
     say!("{}\n{}", deb::build(&build, output)?, oci::build(&build, output)?);
     Ok(())
+}
+
+/// Returns the path of the Debian package.
+pub(crate) fn pack_deb(binary: &str, output: &str) -> Result<String> {
+    let (_directory, build) = stripped(binary, output)?;
+    deb::build(&build, output)
+}
+
+/// Also creates the directory `output`. The copy lasts as long as the returned directory.
+fn stripped(binary: &str, output: &str) -> Result<(tempfile::TempDir, Build)> {
+    let (directory, work) = files::temporary()?;
+    // Symbols stay, so that backtraces and profiles name functions.
+    cmd!("strip --strip-debug -o {work}/jeroboam {binary}").run()?;
+    files::create_directory(output)?;
+    Ok((directory, Build::of(&format!("{work}/jeroboam"))?))
+}
+
+/// Runs tar with fixed times, owners and order.
+fn tar(directory: &str, time: &str, owner: &str, arguments: &[&str]) -> Result<()> {
+    cmd!("tar --sort=name --mtime=@{time} --numeric-owner --owner={owner} --group={owner} -C {directory} {arguments...}").quietly()
 }
 
 /// Copies a file with a mode that does not depend on the checkout's.

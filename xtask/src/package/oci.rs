@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::{Build, XTERM_LICENSE, install};
+use super::{Build, XTERM_LICENSE, install, tar};
 use crate::{
     files,
     install::{architecture, sha256},
@@ -57,10 +57,6 @@ pub(crate) fn pack(root: &str, name: &str, config: Value, path: &str) -> Result<
     let layer = format!("{work}/layer.tar");
     tar(root, "0", "0", &["-cf", &layer, "."])?;
     archive(&Image { name, layer: &layer, config, time: "0" }, path)
-}
-
-fn tar(directory: &str, time: &str, owner: &str, arguments: &[&str]) -> Result<()> {
-    cmd!("tar --sort=name --mtime=@{time} --numeric-owner --owner={owner} --group={owner} -C {directory} {arguments...}").quietly()
 }
 
 struct Image<'a> {

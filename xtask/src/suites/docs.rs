@@ -1,5 +1,6 @@
 //! Checks of the manual.
 
+pub(crate) mod book;
 mod quickstart;
 
 use anyhow::{Context, Result};
@@ -10,8 +11,9 @@ use crate::{cargo, files, install};
 const REFERENCE: &str = "docs/reference/configuration.md";
 
 pub(crate) fn check(arguments: &[&str]) -> Result<()> {
-    selection(arguments, &["links", "config", "quickstart"])?.into_iter().try_for_each(|check| match check {
+    selection(arguments, &["links", "contents", "config", "quickstart"])?.into_iter().try_for_each(|check| match check {
         "links" => install::debian(&["python3"]).and_then(|()| cmd!("python3 tests/docs/check_links.py").args(sources(&["*.md"])?).run()),
+        "contents" => book::pages().map(drop),
         "config" => {
             cmd!("diff -u {REFERENCE} -").input(reference()?).run().context("to update the page, run: cargo xtask config-reference")
         }
@@ -25,6 +27,11 @@ fn reference() -> Result<String> {
 
 pub(crate) fn write_reference() -> Result<()> {
     files::write(REFERENCE, reference()?)
+}
+
+/// The test that compares the page with the program's help also writes it.
+pub(crate) fn write_commands() -> Result<()> {
+    cargo::dev(&["test", "--locked", "--package", "jeroboam", "--lib", "cli::reference"])?.env("JEROBOAM_WRITE_REFERENCE", "1").run()
 }
 
 pub(crate) fn rustdoc() -> Result<()> {

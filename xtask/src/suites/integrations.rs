@@ -7,7 +7,7 @@ use crate::{
     cargo::{self, program},
     command::{self, search_path, which},
     files::{self, cache, checkout, variable},
-    install, machines, members,
+    install, machines, members, package,
     services::{
         clients, docker,
         keystone::Keystone,
@@ -139,6 +139,21 @@ pub(crate) fn kubeadm() -> Result<()> {
         .try_for_each(|driver| on_test_cloud(&[&["in", "env", &format!("TEST_CLOUD_DRIVER={driver}")], &steps[..]].concat()))
 }
 
+/// Without `steps`, it runs all of them on a new test cloud.
+pub(crate) fn setup(steps: &[&str]) -> Result<()> {
+    install::debian(&["ansible-core"])?;
+    cargo::build(&["jeroboam", "testkit"])?;
+    let packages = cache("machines/packages");
+    files::clear(&packages)?;
+    let mut variables = vec![format!("JEROBOAM_PACKAGE={}", package::pack_deb(&cargo::member(), &packages)?)];
+    if steps.is_empty() || steps.contains(&"upgrade") {
+        variables.push(format!("JEROBOAM_RELEASED_PACKAGE={}", package::pack_deb(&cargo::previous("728cfd8")?, &packages)?));
+    }
+    let _cloud = if steps.is_empty() { cloud_up(&[])? } else { Cleanup::default() };
+    let variables = Vec::from_iter(variables.iter().map(String::as_str));
+    on_test_cloud(&[&["in", "env"], &variables[..], &["python", "tests/machines/first_cluster.py"], steps].concat())
+}
+
 fn on_test_cloud(arguments: &[&str]) -> Result<()> {
     machines_task(arguments).privileged().limit(6 * 3600).run()
 }
@@ -155,11 +170,16 @@ fn require_test_cloud() -> Result<()> {
 
 /// Starts an empty test cloud with three members.
 fn test_cloud_up(options: &[(&str, String)]) -> Result<Cleanup<'static>> {
+    let cleanup = cloud_up(options)?;
+    on_test_cloud(&["members", &cargo::member()])?;
+    Ok(cleanup)
+}
+
+fn cloud_up(options: &[(&str, String)]) -> Result<Cleanup<'static>> {
     require_test_cloud()?;
     on_test_cloud(&["down"])?;
     let cleanup = Cleanup::new(|| on_test_cloud(&["down"]));
     machines_task(&["up"]).envs(options).privileged().limit(3600).run()?;
-    on_test_cloud(&["members", &cargo::member()])?;
     Ok(cleanup)
 }
 

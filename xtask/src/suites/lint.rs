@@ -6,7 +6,12 @@ use anyhow::{Result, ensure};
 use serde_json::Value;
 
 use super::sources;
-use crate::{cargo, command::which, files, install, steps::Steps};
+use crate::{
+    cargo,
+    command::{search_path, which},
+    files, install,
+    steps::Steps,
+};
 
 pub(crate) fn all(steps: &Steps) -> Result<()> {
     scripts(steps)?;
@@ -47,6 +52,8 @@ pub(crate) fn scripts(steps: &Steps) -> Result<()> {
     steps.require("shellcheck", shellcheck)?;
     steps.require("ruff", ruff)?;
     steps.require("Python types", mypy)?;
+    steps.require("ansible-lint", ansible)?;
+    steps.run("actionlint", workflows)?;
     steps.require("eslint and JavaScript types", javascript)
 }
 
@@ -72,6 +79,22 @@ fn ruff() -> Result<()> {
 fn mypy() -> Result<()> {
     let (venv, sources) = (install::python("mypy-1.18.2", &["mypy==1.18.2"])?, &sources(&["node/src/*.py"])?);
     cmd!("{venv}/bin/mypy --disallow-untyped-defs --ignore-missing-imports --cache-dir /dev/null {sources...}").run()
+}
+
+fn ansible() -> Result<()> {
+    let venv = install::python("ansible-lint-25.9.2", &["ansible-lint==25.9.2"])?;
+    let (_directory, work) = files::temporary()?;
+    // It would leave its cache in the checkout.
+    cmd!("cp -r deploy/ansible/. {work}").quietly()?;
+    let lint = cmd!("{venv}/bin/ansible-lint --offline --strict --profile production --nocolor site.yml roles/jeroboam").directory(&work);
+    lint.env("PATH", &format!("{venv}/bin:{}", search_path())).env("LC_ALL", "C.UTF-8").run()
+}
+
+/// Only conda-forge has a build of it.
+fn workflows() -> Result<()> {
+    let (actionlint, sources) =
+        (install::conda("actionlint", &["actionlint=1.7.12"])? + "/bin/actionlint", sources(&[".github/workflows"])?);
+    cmd!("{actionlint} {sources...}").run()
 }
 
 fn javascript() -> Result<()> {

@@ -33,7 +33,7 @@ fn selection<'a>(arguments: &[&'a str], all: &[&'a str]) -> Result<Vec<&'a str>>
 }
 
 /// The checkout's files that git does not ignore.
-fn sources(patterns: &[&str]) -> Result<Vec<String>> {
+pub(crate) fn sources(patterns: &[&str]) -> Result<Vec<String>> {
     let listed = cmd!("git ls-files -z --cached --others --exclude-standard {patterns...}").read()?;
     // Git still lists a file whose deletion is not staged.
     Ok(listed.split('\0').filter(|path| crate::files::exists(path)).map(str::to_owned).collect())

@@ -96,6 +96,7 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     })?;
     steps.run("200 MB through exec", || nextest::run(&["exec::random_bytes"], &vec![("JEROBOAM_TEST_EXEC_MB", "200".to_owned())]))?;
     manual(steps)?;
+    steps.run("the manual as a book", || docs::book::build(&cache("manual")))?;
     steps.run("the web console in Chromium", || integrations::console(&["pages", "cloud", "dev", "keystone"]))?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
     installations(steps)?;
@@ -118,6 +119,7 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     })?;
     steps.run("the node image in QEMU", virtual_machine::run)?;
     steps.run("a kubeadm cluster on the test cloud", integrations::kubeadm)?;
+    steps.run("the tutorial and the Ansible role on the test cloud", || integrations::setup(&[]))?;
     // Last, because its services stay in Keystone's catalog. The conformance suites use them too, and install OpenTofu for the import.
     let mut _openstack = Cleanup::default();
     steps.prepare("tests on OpenStack", || {

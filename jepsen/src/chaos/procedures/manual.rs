@@ -34,6 +34,8 @@ const LEFT_OUT: &[&str] = &[
     "runbook.md#JeroboamDown",
     "runbook.md#JeroboamQuorumLost",
     "runbook.md#JeroboamStateDiverged",
+    // `cargo xtask test-setup` runs them.
+    "setup.md",
     // They need Kubernetes, or Keystone and Barbican.
     "helm.md",
     "security.md#The encryption key in Barbican",

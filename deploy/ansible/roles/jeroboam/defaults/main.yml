@@ -1,0 +1,8 @@
+---
+jeroboam_site: "{{ inventory_dir }}"
+jeroboam_group: jeroboam
+jeroboam_address: "{{ inventory_hostname }}"
+jeroboam_remove: []
+jeroboam_finalize: false
+jeroboam_allow_downgrade: false
+jeroboam_wait_seconds: 300

@@ -1,0 +1,30 @@
+---
+- name: Compare the host with the package and the site
+  ansible.builtin.import_tasks: inspect.yml
+
+- name: Report the pending change
+  ansible.builtin.debug:
+    msg: "{{ 'restart with a new package or configuration' if jeroboam_is_member else 'install a new member' }}"
+  changed_when: true
+  when: ansible_check_mode and (jeroboam_is_outdated or not jeroboam_is_member)
+
+- name: Change the host
+  when: not ansible_check_mode
+  block:
+    - name: Wait for a healthy group before a running member is touched
+      ansible.builtin.import_tasks: await_group.yml
+      when: jeroboam_is_running and jeroboam_is_outdated
+
+    - name: Install the package and the files
+      ansible.builtin.import_tasks: install.yml
+
+    - name: Create or join the group
+      ansible.builtin.include_tasks: first_start.yml
+      when: not jeroboam_is_member
+
+    - name: Run the member with them
+      ansible.builtin.import_tasks: run.yml
+
+    - name: Change the group after its last host
+      ansible.builtin.include_tasks: finish.yml
+      when: inventory_hostname == ansible_play_hosts_all | last
