@@ -30,6 +30,9 @@ pub(super) struct Setup {
     /// The URL at which tenants and their servers will reach the members, such as https://containers.example.org:9511/v1
     #[arg(long, value_name = "URL")]
     api_url: Option<ApiUrl>,
+    /// The range from which the members reach floating IPs; a cluster that restricts its API still admits it [default: their /24]
+    #[arg(long, value_name = "CIDR", value_parser = parse_range)]
+    api_cidr: Option<String>,
     /// A node image to upload, or the name or ID of a public one in Glance
     #[arg(long, value_name = "FILE|IMAGE")]
     image: Option<String>,
@@ -82,6 +85,7 @@ impl Setup {
         let given = Choices {
             members: self.members.clone(),
             api_url: self.api_url.clone(),
+            api_cidr: self.api_cidr.clone(),
             user: self.user.clone(),
             domains: self.domain.clone(),
             flavor: self.flavor.clone(),
@@ -114,4 +118,8 @@ impl Setup {
 fn parse_property(text: &str) -> Result<(String, String), &'static str> {
     let pair = text.split_once('=').filter(|(key, _)| !key.is_empty());
     pair.map(|(key, value)| (key.to_owned(), value.to_owned())).ok_or("must be KEY=VALUE")
+}
+
+fn parse_range(text: &str) -> Result<String, &'static str> {
+    model::network::parse(text).map(|range| range.trunc().to_string()).ok_or("must be an IPv4 range such as 192.0.2.0/24")
 }

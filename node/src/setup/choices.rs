@@ -1,6 +1,11 @@
 //! The options that the setup remembers in its directory, so that a later run needs none.
 
-use std::{collections::BTreeSet, net::IpAddr, path::Path, str::FromStr};
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, Ipv4Addr},
+    path::Path,
+    str::FromStr,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -77,6 +82,7 @@ pub(crate) struct Choices {
     pub(crate) cloud: Option<String>,
     pub(crate) members: Vec<IpAddr>,
     pub(crate) api_url: Option<ApiUrl>,
+    pub(crate) api_cidr: Option<String>,
     pub(crate) user: Option<String>,
     pub(crate) domains: Vec<String>,
     /// Its name or ID in Glance.
@@ -91,6 +97,7 @@ pub(crate) struct Choices {
 pub(super) struct Decisions {
     pub(super) members: Vec<IpAddr>,
     pub(super) api_url: ApiUrl,
+    pub(super) api_cidr: String,
     pub(super) user: String,
     /// Empty for the default domain, whatever its name.
     pub(super) domains: Vec<String>,
@@ -126,6 +133,10 @@ impl Choices {
                 differs(self.api_url.as_ref(), given.api_url.as_ref()),
                 format!("another --api-url; change it in {FILE} and etc/jeroboam.toml there"),
             ),
+            (
+                !is_first && given.api_cidr.is_some() && given.api_cidr != self.api_cidr,
+                "another --api-cidr; change it in etc/jeroboam.toml there".to_owned(),
+            ),
             (!is_first && differs(Some(self.user()), given.user.as_deref()), format!("the user {}", self.user())),
             (
                 !is_first && !given.members.is_empty() && given.members != self.members,
@@ -140,6 +151,7 @@ impl Choices {
             cloud: given.cloud,
             members: if is_first { given.members } else { stored.members },
             api_url: given.api_url.or(stored.api_url),
+            api_cidr: given.api_cidr.or(stored.api_cidr),
             user: stored.user.or(given.user.filter(|_| is_first)),
             domains: BTreeSet::from_iter(stored.domains.into_iter().chain(given.domains)).into_iter().collect(),
             image: given.image.or(stored.image),
@@ -167,13 +179,34 @@ impl Choices {
         if !(1..=48).contains(&user.len()) || !user.chars().all(|char| char.is_ascii_alphanumeric() || "-_.".contains(char)) {
             return Err(usage("--user must have 1 to 48 letters, digits, dots, dashes or underscores"));
         }
-        Ok(Decisions { members: self.members.clone(), api_url, user, domains: self.domains.clone() })
+        let api_cidr = self.api_cidr.clone().or_else(|| range_of(&self.members));
+        let api_cidr = api_cidr.ok_or_else(|| {
+            usage("the members are not in one IPv4 /16; give the range from which they reach floating IPs with --api-cidr")
+        })?;
+        Ok(Decisions { members: self.members.clone(), api_url, api_cidr, user, domains: self.domains.clone() })
     }
+}
+
+/// Returns the members' /24, which leaves room for their successors, or the smallest wider range that has them all.
+fn range_of(members: &[IpAddr]) -> Option<String> {
+    let bits = |address: &IpAddr| if let IpAddr::V4(address) = address { Some(address.to_bits()) } else { None };
+    let all = members.iter().map(bits).collect::<Option<Vec<_>>>()?;
+    let first = *all.first()?;
+    let prefix = all.iter().map(|other| (first ^ other).leading_zeros()).fold(24, u32::min);
+    (prefix >= 16).then(|| format!("{}/{prefix}", Ipv4Addr::from_bits(first & (u32::MAX << (32 - prefix)))))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_members_range_is_never_wide() {
+        let range = |list: &str| range_of(&Vec::from_iter(list.split(',').map(|address| address.parse().unwrap())));
+        assert_eq!(range("192.0.2.11,192.0.2.12").as_deref(), Some("192.0.2.0/24"));
+        assert_eq!(range("10.1.5.9,10.1.6.9").as_deref(), Some("10.1.4.0/22"));
+        assert_eq!([range("10.1.0.1,10.2.0.1"), range("10.1.0.1,2001:db8::1")], [None, None]);
+    }
 
     #[test]
     fn a_url_is_normalized_or_refused() {

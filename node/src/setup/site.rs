@@ -97,16 +97,17 @@ impl Run<'_> {
     async fn write_api_certificate(&self) -> Result<bool, Error> {
         let (host, path) = (self.decisions.api_url.name(), |name| self.setup.directory.join(name));
         let Some(given) = &self.setup.tls else {
-            if path(API_CERTIFICATE).exists() {
-                return Ok(path(API_CA).exists());
+            // The operator has given a certificate.
+            if !path(API_CA_KEY).exists() && (path(API_CERTIFICATE).exists() || path(API_CA).exists()) {
+                let missing = format!("{} is missing; give --tls-certificate and --tls-key again", path(API_CERTIFICATE).display());
+                return if path(API_CERTIFICATE).exists() { Ok(path(API_CA).exists()) } else { Err(usage(missing)) };
             }
-            if path(API_CA).exists() && !path(API_CA_KEY).exists() {
-                return Err(usage(format!("{} is missing; give --tls-certificate and --tls-key again", path(API_CERTIFICATE).display())));
+            if !path(API_CA_KEY).exists() {
+                self.note(format!("the API's certificate is from a new CA, so tenants need {}", path(API_CA).display()));
             }
             self.write_new(API_CA_KEY, || tls::new_authority(host)).await?;
             self.write_new(API_CA, || certificates::read_certificates(&path(API_CA_KEY))).await?;
             self.write_new(API_CERTIFICATE, || tls::issue(&path(API_CA_KEY), host)).await?;
-            self.note(format!("the API's certificate is from a new CA, so tenants need {}", path(API_CA).display()));
             return Ok(true);
         };
         given.check(host)?;
@@ -141,7 +142,7 @@ impl Run<'_> {
             "auth_url": survey.auth_url, "region": survey.region, "interface": survey.interface.as_str(),
             "user": self.decisions.user, "default_domain": default_domain, "trustee_admin": TRUSTEE_ADMIN,
             "ca_file": file(self.setup.cloud_authorities.is_some(), "cloud-ca.pem"), "node_ca_file": file(has_node_ca, "node-ca.pem"),
-            "api_url": url, "autoscaler": format!("{}:{AUTOSCALER_PORT}", url.host),
+            "api_url": url, "api_cidr": self.decisions.api_cidr, "autoscaler": format!("{}:{AUTOSCALER_PORT}", url.host),
         });
         let parts = include_str!("jeroboam.toml").split('@').zip([false, true].into_iter().cycle());
         parts.map(|(part, is_name)| if is_name { values[part].to_string() } else { part.to_owned() }).collect()

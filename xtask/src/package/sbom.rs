@@ -11,7 +11,7 @@ use crate::{cargo, files};
 /// Lists the crates that `package` is built from on this platform, without those of tests and build scripts.
 pub(super) fn of(package: &str, Build { version, commit, time, .. }: &Build) -> Result<Value> {
     let options = ["tree", "--locked", "--edges", "normal", "--prefix", "depth", "--format", " {p}|{l}", "--package", package];
-    let (mut components, mut dependencies) = read(&cargo::dev(&options)?.read()?, &files::read("Cargo.lock")?)?;
+    let (mut components, mut dependencies) = read(&cargo::dev(&options)?.read()?, &files::read(&files::checkout("Cargo.lock"))?)?;
     let root = purl(package, version);
     let mut own = components.remove(&root).context("the tree lacks its root")?;
     (own["type"], own["properties"]) = (json!("application"), json!([{"name": "commit", "value": commit}]));

@@ -31,7 +31,7 @@ pub(crate) fn write_reference() -> Result<()> {
 
 /// The test that compares the page with the program's help also writes it.
 pub(crate) fn write_commands() -> Result<()> {
-    cargo::dev(&["test", "--locked", "--package", "jeroboam", "--lib", "cli::reference"])?.env("JEROBOAM_WRITE_REFERENCE", "1").run()
+    cargo::dev(&["test", "--locked", "--package", "jeroboam", "--lib", "cli::reference"])?.env("JEROBOAM_PAGES", "write").run()
 }
 
 pub(crate) fn rustdoc() -> Result<()> {
