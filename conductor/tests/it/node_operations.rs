@@ -184,6 +184,17 @@ async fn a_removal_waits_for_volumes_to_detach_but_does_not_fail_for_them() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_removal_gives_load_balancers_their_time_within_the_drain_limit() {
+    for (labels, delay_s, waited_s) in [(&[][..], 40, 40), (&IMPATIENT, 120, 60)] {
+        let (cluster, began) = (Cluster::new(1, labels).await, Instant::now());
+        cluster.fleet(|fleet| fleet.balancers = Some(Duration::from_secs(delay_s)));
+        cluster.succeeds(cluster.resize(1, &[]).await).await;
+        assert!((waited_s..waited_s + 30).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+        assert_eq!(cluster.events(), removed("worker-1"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn without_a_drain_limit_the_deadline_ends_the_wait_with_the_same_explanation() {
     let cluster = Cluster::new(1, &[("node_drain_timeout", "0")]).await;
     cluster.fleet(|fleet| (fleet.blocked, fleet.listings) = (Some("worker-1".to_owned()), 0));

@@ -94,10 +94,14 @@ impl Workload {
     pub(super) async fn drain(&self, cluster: Uuid, name: &str) -> Result<Option<String>, Error> {
         let (mark, node) = (
             Mark { cluster: cluster.into(), epoch: u64::MAX, operation: cluster.into() },
-            NodeDrain { name: name.to_owned(), server: String::new() },
+            NodeDrain { name: name.to_owned(), server: String::new(), leaves_balancers: true },
         );
         Ok(match with_timeout(limit::CHANGE, "drain a node", drain(&self.0, &mark, &[node])).await? {
             Drain::Done => None,
+            Drain::LeavingBalancers(delay) => {
+                tokio::time::sleep(delay).await;
+                None
+            }
             Drain::Waiting(reason) | Drain::Detaching(reason) => Some(reason),
         })
     }

@@ -8,7 +8,7 @@ use drivers_core::{
     DesiredCluster, Engine, Error, Mark, ObservedNode,
     engine::{Drain, NodeDrain, NodeReport},
 };
-use model::operation::Machine;
+use model::{meta, operation::Machine};
 use tokio::time::Instant;
 
 use super::{NodeChange, survey, wait::Wait};
@@ -16,6 +16,8 @@ use crate::{cluster::job::Job, shared::Shared};
 
 /// The time that volumes get to detach from drained nodes. Deleting the server detaches the rest, but their pods then start minutes later.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(120);
+/// The cluster version from which drained nodes leave load balancers. An older member would uncordon a node without putting it back.
+const LEAVES_BALANCERS: u32 = 22;
 
 /// The behaviour of a wait while the cluster's API is unavailable.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -124,12 +126,15 @@ impl NodeChange<'_> {
         Ok(())
     }
 
-    /// Cordons these nodes, and waits until their workloads and volumes have left.
+    /// Cordons these nodes, and waits until their workloads, volumes and load balancers have left.
     pub(super) async fn drain(&mut self, nodes: &[ObservedNode]) -> Result<(), Error> {
         if nodes.is_empty() {
             return Ok(());
         }
-        let request = |node: &ObservedNode| NodeDrain { name: node.name.clone(), server: survey::server(node) };
+        let view = self.shared.view().await.map_err(|error| Error::Broken(error.to_string()))?;
+        let leaves_balancers = meta::cluster_version(&*view).map_err(|fault| Error::Broken(fault.to_string()))? >= LEAVES_BALANCERS;
+        drop(view);
+        let request = |node: &ObservedNode| NodeDrain { name: node.name.clone(), server: survey::server(node), leaves_balancers };
         let requests: Vec<NodeDrain> = nodes.iter().map(request).collect();
         let wait = Wait::for_drain(self.desired, format!("{} to drain", survey::named(nodes.iter().map(|node| &node.name))));
         self.pacer.renew().await?;
@@ -150,6 +155,17 @@ impl NodeChange<'_> {
                         return Ok(());
                     };
                     self.pacer.report(&format!("waiting for volumes to detach: {reason}")).await;
+                    self.pacer.pause(pause).await?;
+                    continue;
+                }
+                Ok(Drain::LeavingBalancers(delay)) => {
+                    let (reason, waited) =
+                        ("the load balancers of its services are dropping the nodes", emptied.get_or_insert_with(Instant::now).elapsed());
+                    let Some(pause) = wait.next_pause(self.shared, self.mark.operation, reason).await.ok().filter(|_| waited < delay)
+                    else {
+                        return Ok(());
+                    };
+                    self.pacer.report(reason).await;
                     self.pacer.pause(pause).await?;
                     continue;
                 }

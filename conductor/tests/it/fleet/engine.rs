@@ -58,8 +58,12 @@ impl Fleet {
     fn drain(&mut self, requests: &[NodeDrain]) -> Result<Drain, Error> {
         self.api()?;
         let is_attached = self.detach_at.is_some_and(|at| Instant::now() < at);
-        let mut progress = if is_attached { Drain::Detaching("volume data is still attached".to_owned()) } else { Drain::Done };
-        for NodeDrain { name, server } in requests {
+        let mut progress = if is_attached {
+            Drain::Detaching("volume data is still attached".to_owned())
+        } else {
+            self.balancers.filter(|_| requests.iter().all(|request| request.leaves_balancers)).map_or(Drain::Done, Drain::LeavingBalancers)
+        };
+        for NodeDrain { name, server, .. } in requests {
             let Some(object) = self.objects.get_mut(name) else { continue };
             if object.cordon.replace((server.clone(), object.boot)).is_none() {
                 self.events.push(format!("cordon {name}"));

@@ -140,6 +140,8 @@ pub(crate) struct Fleet {
     pub(crate) silent: bool,
     /// The node whose pods a disruption budget holds.
     pub(crate) blocked: Option<String>,
+    /// The time that load balancers need to drop a node.
+    pub(crate) balancers: Option<Duration>,
     /// When the volumes of drained nodes detach.
     pub(crate) detach_at: Option<Instant>,
     /// All changes, such as `cordon worker-1`.

@@ -1,5 +1,7 @@
 //! The types with which an engine's nodes are drained, and checked after a rebuild.
 
+use std::time::Duration;
+
 use crate::observed::ObservedEngine;
 
 /// The state of an engine's API and nodes.
@@ -44,6 +46,8 @@ pub struct NodeDrain {
     pub name: String,
     /// Identifies the server and its image before the change. The engine only stores it.
     pub server: String,
+    /// Whether the node also leaves the load balancers of the cluster's services, once it is empty.
+    pub leaves_balancers: bool,
 }
 
 /// A token with which new nodes join, in Kubernetes' two parts.
@@ -73,6 +77,8 @@ pub enum Drain {
     Waiting(String),
     /// The workloads have left, but the volume in the text is still attached. That of a workload which stays never detaches.
     Detaching(String),
+    /// The nodes are empty, and load balancers are dropping them. Nothing confirms that, so they get this long from the first report on.
+    LeavingBalancers(Duration),
 }
 
 impl From<ObservedEngine> for NodeReport {

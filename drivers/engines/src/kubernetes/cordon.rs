@@ -28,9 +28,13 @@ use crate::kubernetes::{
 const ANNOTATION: &str = "jeroboam.drain";
 /// The annotation with the pods that a drain waits for.
 const PODS: &str = "jeroboam.drain-pods";
+/// The label with which a cloud controller drops a node from its load balancers. A cordon does not do that.
+const EXCLUSION: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+/// The annotation of a node that has that label from us.
+const EXCLUDED: &str = "jeroboam.drain-excluded";
 /// Attempts after conflicts, which the kubelet's status updates cause.
 const MAX_ATTEMPTS: u32 = 5;
-const CORDON: &[&str] = &[ANNOTATION, "spec", "unschedulable", "nodeInfo", "bootID", "machineID"];
+const CORDON: &[&str] = &[ANNOTATION, EXCLUDED, "labels", EXCLUSION, "spec", "unschedulable", "nodeInfo", "bootID", "machineID"];
 /// The fields that [`engine_node`] needs.
 pub(super) const LISTED: Fields = Fields::new(&[Metadata::FIELDS, observe::CONDITIONS, observe::NODE_DETAILS, CORDON, &["taints", "key"]]);
 /// The fields that a drain needs. [`PODS`] must not be cut.
@@ -95,7 +99,7 @@ pub(super) async fn cordon(client: &Client, mark: &Mark, request: &NodeDrain) ->
         if before.is_none() || !unschedulable(node) {
             annotations[PODS] = Value::Null;
         }
-        (before.as_ref() != Some(&record) || !unschedulable(node)).then_some((annotations, true))
+        (before.as_ref() != Some(&record) || !unschedulable(node)).then(|| (json!({"annotations": annotations}), true))
     })
     .await
 }
@@ -108,19 +112,39 @@ pub(super) fn recorded_pods<'a>(node: &'a Value, mark: &Mark) -> Option<BTreeSet
 
 /// Records the pods to wait for, unless the node has been uncordoned meanwhile.
 pub(super) async fn record_pods(client: &Client, mark: &Mark, name: &str, pods: &[&str]) -> Result<(), CallError> {
-    let annotations = json!({PODS: format!("{} {}", mark.operation, pods.join(" "))});
-    patch(client, mark, name, |node, before| (before.is_some() && unschedulable(node)).then(|| (annotations.clone(), true))).await
+    let metadata = json!({"annotations": {PODS: format!("{} {}", mark.operation, pods.join(" "))}});
+    patch(client, mark, name, |node, before| (before.is_some() && unschedulable(node)).then(|| (metadata.clone(), true))).await
 }
 
-/// Undoes [`cordon`].
+fn is_excluded_by_us(node: &Value) -> bool {
+    node["metadata"]["annotations"].get(EXCLUDED).is_some()
+}
+
+/// Whether the node was in load balancers before its drain. kubeadm keeps masters out of them.
+pub(super) fn was_balanced(node: &Value) -> bool {
+    is_excluded_by_us(node) || node["metadata"]["labels"].get(EXCLUSION).is_none()
+}
+
+/// Takes a cordoned node out of the load balancers.
+pub(super) async fn exclude(client: &Client, mark: &Mark, name: &str) -> Result<(), CallError> {
+    let metadata = json!({"annotations": {EXCLUDED: "true"}, "labels": {EXCLUSION: "true"}});
+    let is_due = |node: &Value| unschedulable(node) && node["metadata"]["labels"].get(EXCLUSION).is_none();
+    patch(client, mark, name, |node, before| (before.is_some() && is_due(node)).then(|| (metadata.clone(), true))).await
+}
+
+/// Undoes [`cordon`] and [`exclude`].
 pub(super) async fn uncordon(client: &Client, mark: &Mark, name: &str) -> Result<(), CallError> {
     patch(client, mark, name, |node, before| {
-        Some((json!({ANNOTATION: null, PODS: null}), before?.was_unschedulable && unschedulable(node)))
+        let mut metadata = json!({"annotations": {ANNOTATION: null, PODS: null, EXCLUDED: null}});
+        if is_excluded_by_us(node) {
+            metadata["labels"] = json!({EXCLUSION: null});
+        }
+        Some((metadata, before?.was_unschedulable && unschedulable(node)))
     })
     .await
 }
 
-/// Sets a node's annotations and `spec.unschedulable` to what `change` returns, if anything.
+/// Patches a node's metadata and `spec.unschedulable` with the result of `change`, if it has one.
 async fn patch(
     client: &Client,
     mark: &Mark,
@@ -134,8 +158,8 @@ async fn patch(
         if let Some(epoch) = before.as_ref().map(|before| before.epoch).filter(|epoch| *epoch > mark.epoch) {
             return Err(Error::Refused(format!("node {name} was cordoned under the newer epoch {epoch}")).into());
         }
-        let Some((annotations, unschedulable)) = change(&node, before) else { return Ok(()) };
-        let metadata = json!({"resourceVersion": text(&node, "/metadata/resourceVersion"), "annotations": annotations});
+        let Some((mut metadata, unschedulable)) = change(&node, before) else { return Ok(()) };
+        metadata["resourceVersion"] = json!(text(&node, "/metadata/resourceVersion"));
         let body = Payload::Merge(json!({"metadata": metadata, "spec": {"unschedulable": unschedulable}}));
         match client.bytes(Method::PATCH, &path, &body).await {
             Err(failure) if failure.is(404) || failure.is(409) => {}

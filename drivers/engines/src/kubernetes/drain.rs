@@ -4,6 +4,11 @@
 //!
 //! A pod that tolerates the cordon may get its successor on the same node, so only the pods of the first round count. They are recorded
 //! in the Node object before any is evicted, where the next owner finds them.
+//!
+//! An empty node still forwards the traffic of load balancers, so it must leave those before its server goes. It does not leave them
+//! earlier, because they may be the only way to a pod that a budget holds.
+
+use std::time::Duration;
 
 use drivers_core::{
     Mark,
@@ -30,6 +35,9 @@ const CONCURRENCY: usize = 8;
 /// The annotation of the API's copy of a static pod.
 const MIRROR: &str = "kubernetes.io/config.mirror";
 const POD: Fields = Fields::new(&[Metadata::FIELDS, &[MIRROR, "ownerReferences", "kind", "controller", "status", "phase"]]);
+const SERVICE: Fields = Fields::new(&[&["status", "loadBalancer", "ingress", "ip", "hostname"]]);
+/// A cloud controller updates one load balancer after the other. These seconds are for its start, for each of them, and for all.
+const UPDATE_S: (u64, u64, u64) = (20, 10, 120);
 
 /// Something to wait for. The better explanation sorts first.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +45,8 @@ enum Remaining {
     Refused(String),
     Terminating(String),
     Volume(String),
+    /// The node with this name is empty, and may be in load balancers.
+    Balanced(String),
 }
 
 /// A pod to evict.
@@ -63,21 +73,46 @@ pub async fn drain(client: &Client, mark: &Mark, requests: &[NodeDrain]) -> Resu
     // All are cordoned first, so that no pod moves to another node of the batch.
     let cordons: Vec<_> = requests.iter().map(|request| cordon::cordon(client, mark, request)).collect();
     stream::iter(cordons).buffered(CONCURRENCY).try_collect::<()>().await?;
-    let evictions: Vec<_> = requests.iter().map(|request| evict_all(client, mark, &request.name)).collect();
-    let remaining: Vec<_> = stream::iter(evictions).buffered(CONCURRENCY).try_collect().await?;
-    Ok(match remaining.into_iter().flatten().min() {
-        None => Drain::Done,
-        Some(Remaining::Refused(reason) | Remaining::Terminating(reason)) => Drain::Waiting(reason),
-        Some(Remaining::Volume(reason)) => Drain::Detaching(reason),
-    })
+    let evictions: Vec<_> = requests.iter().map(|request| evict_all(client, mark, request)).collect();
+    let mut remaining: Vec<_> = stream::iter(evictions).buffered(CONCURRENCY).try_concat().await?;
+    remaining.sort();
+    let (mut volume, mut balanced) = (None, Vec::new());
+    for item in remaining {
+        match item {
+            Remaining::Refused(reason) | Remaining::Terminating(reason) => return Ok(Drain::Waiting(reason)),
+            Remaining::Volume(reason) => volume = volume.or(Some(reason)),
+            Remaining::Balanced(name) => balanced.push(name),
+        }
+    }
+    let delay = leave_balancers(client, mark, &balanced).await?;
+    Ok(volume.map(Drain::Detaching).or(delay.map(Drain::LeavingBalancers)).unwrap_or(Drain::Done))
+}
+
+/// Returns the time that the load balancers need; `None` if there are none.
+async fn leave_balancers(client: &Client, mark: &Mark, nodes: &[String]) -> Result<Option<Duration>, CallError> {
+    if nodes.is_empty() {
+        return Ok(None);
+    }
+    let is_balanced = |service: &Value| (!list(service, "/status/loadBalancer/ingress").is_empty()).then_some(());
+    // A list that is too long must not block the drain, and does not show that there is no load balancer.
+    let count = list_all(client, "/api/v1/services?", SERVICE, is_balanced).await.map_or(u64::MAX, |all| all.len() as u64);
+    if count == 0 {
+        return Ok(None);
+    }
+    for name in nodes {
+        cordon::exclude(client, mark, name).await?;
+    }
+    let (start, each, most) = UPDATE_S;
+    Ok(Some(Duration::from_secs(count.saturating_mul(each).saturating_add(start).min(most))))
 }
 
 /// Evicts a node's pods, and returns what to wait for.
 ///
 /// A node that is not ready is not waited for. Its kubelet confirms no termination, and its pods already count as unhealthy in their
 /// budgets, which would otherwise block the node's replacement forever.
-async fn evict_all(client: &Client, mark: &Mark, name: &str) -> Result<Option<Remaining>, CallError> {
-    let Some(node) = cordon::get(client, name).await? else { return Ok(None) };
+async fn evict_all(client: &Client, mark: &Mark, request: &NodeDrain) -> Result<Vec<Remaining>, CallError> {
+    let name = request.name.as_str();
+    let Some(node) = cordon::get(client, name).await? else { return Ok(Vec::new()) };
     let path = format!("/api/v1/pods?fieldSelector={}&", encoded(&format!("spec.nodeName={name}")));
     let mut pods = list_all(client, &path, POD, |pod| must_go(pod).then(|| Pod::read(pod))).await?;
     if let Some(recorded) = cordon::recorded_pods(&node, mark) {
@@ -91,7 +126,8 @@ async fn evict_all(client: &Client, mark: &Mark, name: &str) -> Result<Option<Re
     for pod in &pods {
         remaining = evict(client, name, pod).await?.into_iter().chain(remaining).min();
     }
-    Ok(remaining.filter(|_| readiness_of(&node) == "True"))
+    let balanced = (request.leaves_balancers && cordon::was_balanced(&node)).then(|| Remaining::Balanced(name.to_owned()));
+    Ok(remaining.into_iter().chain(balanced).filter(|_| readiness_of(&node) == "True").collect())
 }
 
 /// Returns a volume that the kubelet has not unmounted, or the controller manager has not detached.

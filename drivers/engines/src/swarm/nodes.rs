@@ -188,7 +188,7 @@ mod tests {
         let router = Router::new().fallback(answer).with_state(Arc::clone(&swarm));
         tokio::spawn(async move { axum::serve(listener, router).await });
         let mark = |epoch| Mark { cluster: ClusterId::default(), epoch, operation: OperationId::default() };
-        let requests = [NodeDrain { name: "w".to_owned(), server: "s".to_owned() }];
+        let requests = [NodeDrain { name: "w".to_owned(), server: "s".to_owned(), leaves_balancers: true }];
 
         assert_eq!(drain(&manager, &mark(1), &requests).await, Ok(Drain::Waiting("task t1 on node w is still running".to_owned())));
         assert_eq!(swarm.lock().unwrap().node["Spec"]["Availability"], "drain");

@@ -1,6 +1,6 @@
 //! Draining, uncordoning and deleting nodes, and the health of add-ons, against the mock server.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use drivers_core::{
     Access, Class, Engine, Mark,
@@ -43,7 +43,7 @@ fn terminating(fake: &FakeKubernetes) -> Vec<String> {
 }
 
 fn request() -> [NodeDrain; 1] {
-    [NodeDrain { name: "n1".to_owned(), server: "server image".to_owned() }]
+    [NodeDrain { name: "n1".to_owned(), server: "server image".to_owned(), leaves_balancers: true }]
 }
 
 async fn n1(engine: &Arc<dyn Engine>) -> EngineNode {
@@ -129,6 +129,37 @@ async fn a_drain_reports_the_volumes_of_a_ready_node_until_they_are_detached() {
     assert_eq!(drain(json!({"volumesAttached": null})).await, Drain::Done);
     fake.with(|api| api.set_ready("n1", "Unknown"));
     assert_eq!(drain(json!({"volumesInUse": ["data"]})).await, Drain::Done);
+}
+
+#[tokio::test]
+async fn an_empty_node_leaves_the_load_balancers_until_it_is_uncordoned() {
+    const LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+    let fake = start();
+    let engine = engine(&fake.listener.url());
+    let (drain, label) =
+        (async || engine.drain(&mark(1), &request()).await.unwrap(), || fake.with(|api| api.get(N1))["metadata"]["labels"][LABEL].clone());
+    let service = |status| {
+        fake.with(|api| api.set("/api/v1/namespaces/default/services/web", json!({"spec": {"type": "LoadBalancer"}, "status": status})))
+    };
+    service(json!({"loadBalancer": {}}));
+    assert_eq!((drain().await, label()), (Drain::Done, Value::Null));
+    engine.uncordon(&mark(1), &n1(&engine).await).await.unwrap();
+
+    service(json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}));
+    add_pod(&fake, "web", "n1", |_| {});
+    assert!(matches!(drain().await, Drain::Waiting(_)) && label().is_null());
+    fake.with(|api| api.remove(&pod_path("web")));
+    for _ in 0..2 {
+        assert_eq!((drain().await, label()), (Drain::LeavingBalancers(Duration::from_secs(30)), json!("true")));
+    }
+    engine.uncordon(&mark(1), &n1(&engine).await).await.unwrap();
+    assert_eq!(label(), Value::Null);
+
+    // The tenant's own label stays, and so nothing has to be waited for.
+    fake.with(|api| api.patch(N1, &json!({"metadata": {"labels": {LABEL: ""}}})));
+    assert_eq!(drain().await, Drain::Done);
+    engine.uncordon(&mark(1), &n1(&engine).await).await.unwrap();
+    assert_eq!(label(), "");
 }
 
 #[tokio::test]
