@@ -1,7 +1,7 @@
 //! The actions that can succeed on a cluster, so that the console offers no others. The API still checks every request.
 
 use model::{
-    cluster::Status,
+    cluster::{Status, adoption::Need},
     driver::{Capabilities, Subject},
     nodegroup, template,
 };
@@ -15,7 +15,7 @@ use crate::{
     rest::{call::Call, reply::Reply},
 };
 
-/// Each flag considers the driver and the cluster's status, but not the policy.
+/// Each flag considers the driver, the cluster's status and the stage of its adoption, but not the policy.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Features {
     driver: String,
@@ -44,6 +44,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
     let (is_changeable, is_kubernetes) = (cluster.status().changeable(), cluster.coe == "kubernetes");
     // Changes of size are queued behind a running update.
     let is_running = is_changeable || cluster.status() == Status::UpdateInProgress;
+    let takes_changes = is_changeable && cluster.permits(Need::Whole);
     let has_own_nodes = driver.is_some_and(|driver| driver.creates_servers() || driver.has_privileged_nodes(&cluster.coe));
     let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(&*view, cluster.id)?).masters;
     let is_maintained = driver::maintains_clusters(call, &cluster.driver);
@@ -55,9 +56,9 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
         has_short_lived_credentials: is_maintained,
         has_snapshots,
         can_take_snapshot: has_snapshots && is_running,
-        can_resize: has_own_nodes && is_running,
-        can_upgrade: has_own_nodes && is_changeable && driver.is_some_and(|driver| driver.check_upgrade(subject, masters).is_ok()),
-        can_change: is_maintained && is_changeable,
+        can_resize: has_own_nodes && is_running && cluster.permits(Need::Workers),
+        can_upgrade: has_own_nodes && takes_changes && driver.is_some_and(|driver| driver.check_upgrade(subject, masters).is_ok()),
+        can_change: is_maintained && takes_changes,
         can_run_containers: !is_kubernetes && is_running,
         driver: cluster.driver,
         coe: cluster.coe,

@@ -248,8 +248,15 @@ async fn each_stage_permits_its_own_requests() {
     site.import(&site.request()).await.is(200);
     site.refuses(&of_workers, "held").await;
     site.refuses(&of_whole, "held").await;
+    let offered = async || {
+        let features =
+            site.server.get(&CLUSTER.replace("/v1", "/console")).as_("other").send_to(&site.server.beside(|_| ())).await.is(200).json();
+        ["can_resize", "can_change", "can_upgrade"].map(|flag| features[flag] == true)
+    };
+    assert_eq!(offered().await, [false; 3]);
     for (stage, size) in [("managed", 3), ("committing", 4)] {
         assert_eq!(site.advance(stage).await.is(200).json()["stage"], stage);
+        assert_eq!(offered().await, [true, false, false]);
         site.refuses(&of_whole, stage).await;
         site.change("POST /actions/resize", &json!({"node_count": size})).await.is(202);
         site.await_update().await;
