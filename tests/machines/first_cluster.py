@@ -25,6 +25,7 @@ import requests
 from cloud import OUTSIDE, ROOT, WORK, Json, Tenant, eventually, log, machines, run
 
 HOME = WORK / "operator"
+CACHE = Path(os.environ["TEST_CLOUD_HOME"]).parent
 HOSTS = [f"198.51.100.{number}" for number in (11, 12, 13, 14)]
 IMAGE = "kubernetes-v1.34.3"
 PLAYBOOK = "ansible-playbook /usr/share/jeroboam/ansible/site.yml"
@@ -46,12 +47,12 @@ admin = Tenant("admin")
 
 
 def shell(script: str, cloud: str = "admin", status: int = 0, **variables: str) -> str:
-    """Runs commands on the operator's machine, and returns both outputs."""
+    """Runs commands on the operator's machine, agrees to a question, and returns both outputs."""
     environment = os.environ | {"OS_CLOUD": cloud, "HOME": str(HOME), "PATH": f"{HOME}/bin:{os.environ['PATH']}", "LC_ALL": "C.UTF-8"}
     environment |= {"ANSIBLE_REMOTE_USER": "root", "ANSIBLE_SSH_TRANSFER_METHOD": "piped", "ANSIBLE_PIPELINING": "1"}
-    environment |= {"ANSIBLE_PYTHON_INTERPRETER": "/usr/bin/python3", "JEROBOAM_CACHE": str(WORK.parents[2])} | variables
+    environment |= {"ANSIBLE_PYTHON_INTERPRETER": "/usr/bin/python3", "JEROBOAM_CACHE": str(CACHE)} | variables
     command = ["unshare", "--mount", "sh", "-ec", OVERLAY, str(WORK / "overlay"), script]
-    streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    streams = {"input": "y\n", "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
     result = subprocess.run(command, cwd=HOME, env=environment, text=True, timeout=1800, **streams)
     with (WORK / "operator.log").open("a") as file:
         file.write(f"$ {script}\n{result.stdout}")
@@ -123,6 +124,11 @@ def hosts() -> None:
         (HOME / "hosts" / address).write_text(server.id)
     for address in HOSTS:
         eventually(f"the host {address}", lambda address=address: on_host(address, "ls /var/lib/cloud/instance/boot-finished"))
+        # A development build may use conda-forge's RocksDB.
+        for library in re.findall(rf"=> ({re.escape(str(CACHE))}\S+)", run("ldd", os.environ["JEROBOAM_BINARY"])):
+            copy = f"cat >/usr/local/lib/{Path(library).name}; ldconfig"
+            with open(library, "rb") as file:
+                subprocess.run([HOME / "bin/ssh", address, copy], stdin=file, check=True, timeout=120)
 
 
 def package() -> str:
@@ -199,7 +205,7 @@ def faults() -> None:
 
     before, user, role = resources(), identity.find_user("jeroboam"), identity.find_role("member")
     identity.unassign_domain_role_from_user("default", user, role, inherited=True)
-    fails("", "has a role only in its own project", "openstack role add --user jeroboam")
+    fails("", "lacks the role member", "openstack role add --user jeroboam")
     assert "give jeroboam the role member in all projects" in shell("jeroboam setup")
     # Only the member's own host reaches this address.
     fails("--set drivers.openstack.api_url=https://127.0.0.1:9511/v1", "does not reach api_url", "an address that the external network")

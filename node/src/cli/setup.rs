@@ -48,7 +48,7 @@ pub(super) struct Setup {
     /// The template's DNS server [default: 8.8.8.8]
     #[arg(long, value_name = "ADDRESS")]
     dns_nameserver: Option<IpAddr>,
-    /// A domain whose projects may have clusters; may be repeated [default: Default]
+    /// A domain whose projects may have clusters; may be repeated [default: the default domain]
     #[arg(long, value_name = "NAME")]
     domain: Vec<String>,
     /// The name of the service user, and of the domain for trustees [default: jeroboam]

@@ -101,10 +101,13 @@ async fn native_cloud(config: &Config) -> CheckResult {
         Err(finding) => return (vec![finding], Vec::new()),
     };
     let (mut findings, clocks) = services::check(&session, &[Target::NOVA, Target::NEUTRON, Target::GLANCE], Requirement::Required).await;
-    for (service, without) in [(Target::CINDER, "nodes cannot have volumes"), (Target::OCTAVIA, "clusters can have only one master")] {
+    for (service, without) in
+        [(Target::CINDER, "nodes cannot have volumes"), (Target::OCTAVIA, "several masters need master_lb_type=keepalived")]
+    {
         findings.extend(services::check(&session, &[service], Requirement::Optional { without }).await.0);
     }
-    findings.extend([openstack::projects(&session, &granted.token.user.name).await, openstack::join_route(settings).await]);
+    findings
+        .extend([openstack::projects(&session, &granted.token, &settings.cloud.credentials).await, openstack::join_route(settings).await]);
     findings.extend(openstack::snapshot_store(settings).await);
     (findings, clocks)
 }

@@ -2,20 +2,43 @@
 //! that snapshots can be stored.
 
 use bytes::Bytes;
+use drivers_cloud::tenants::Tenants;
 use drivers_openstack::{NAME, Settings};
+use futures::future::join_all;
 use http::{Request, StatusCode, header};
-use openstack_client::{HttpTransport, Limits, Session, Transport as _, keystone};
+use openstack_client::{Credentials, HttpTransport, Limits, Session, Token, Transport as _, keystone};
 
 use super::Finding;
 
-pub(super) async fn projects(session: &Session, user: &str) -> Finding {
-    let cure = format!("give it the roles in every tenant's project: openstack role add --user {user} --domain DOMAIN --inherited member");
-    match keystone::own_projects(session).await {
-        Ok(projects) if projects.len() > 1 => Finding::good(NAME, format!("{user} has a role in {} projects", projects.len())),
-        Ok(_) => {
-            Finding::fail(NAME, format!("{user} has a role only in its own project, and clusters are created in their tenants'"), cure)
-        }
-        Err(error) => Finding::fail(NAME, error, cure),
+/// The most projects in which the roles are checked.
+const SAMPLE: usize = 5;
+/// Keystone lists the implied roles too, so `admin` and `manager` count.
+const MEMBER_ROLES: [&str; 2] = ["member", "_member_"];
+
+/// Logs in to a sample of the other projects, because any role makes Keystone list one.
+pub(super) async fn projects(session: &Session, token: &Token, own: &Credentials) -> Finding {
+    let user = &token.user.name;
+    let cure = format!("give it the role in every tenant's project: openstack role add --user {user} --domain DOMAIN --inherited member");
+    let mut projects = match keystone::own_projects(session).await {
+        Ok(projects) => projects,
+        Err(error) => return Finding::fail(NAME, error, cure),
+    };
+    let count = projects.len();
+    projects.retain(|id| token.project.as_ref().is_none_or(|own| own.id != *id));
+    if projects.is_empty() {
+        return Finding::fail(NAME, format!("{user} has a role only in its own project, and clusters are created in their tenants'"), cure);
+    }
+    let tenants = Tenants::default();
+    let lacks_role = async |id: &String| {
+        let granted = tenants.get(own, id, |credentials| session.with_credentials(credentials))?.granted().await;
+        let is_member = granted.is_ok_and(|granted| granted.token.roles.iter().any(|role| MEMBER_ROLES.contains(&role.name.as_str())));
+        (!is_member).then(|| id.clone())
+    };
+    let sample = join_all(projects.iter().step_by(projects.len().div_ceil(SAMPLE)).map(lacks_role)).await;
+    match sample.iter().flatten().next().map(|id| format!("{user} lacks the role member in the project {id}")) {
+        None => Finding::good(NAME, format!("{user} has a role in {count} projects")),
+        Some(found) if sample.contains(&None) => Finding::note(NAME, found, cure),
+        Some(found) => Finding::fail(NAME, found, cure),
     }
 }
 

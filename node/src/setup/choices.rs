@@ -99,7 +99,6 @@ pub(super) struct Decisions {
     pub(super) api_url: ApiUrl,
     pub(super) api_cidr: String,
     pub(super) user: String,
-    /// Empty for the default domain, whatever its name.
     pub(super) domains: Vec<String>,
 }
 

@@ -75,7 +75,8 @@ impl Run<'_> {
     }
 
     pub(super) async fn create_accounts(&self) -> Result<(), Error> {
-        let (name, default) = (&self.decisions.user, Entity { name: "Default".to_owned(), id: Some(DEFAULT_DOMAIN.to_owned()) });
+        let (name, default) =
+            (&self.decisions.user, Entity { name: self.survey.default_domain.clone(), id: Some(DEFAULT_DOMAIN.to_owned()) });
         let project = self.provide("project", PROJECT, Some(&default)).await?;
         let user = self.provide_user(name, &default, site::SERVICE_PASSWORD).await?;
         let (member, service) = (self.existing("role", "member").await?, self.provide("role", "service", None).await?);
@@ -84,7 +85,7 @@ impl Run<'_> {
         }
         // Octavia has needed it only up to 2024.2.
         let for_octavia = Some(self.find("role", "load-balancer_member", None).await?).filter(|role| role.id.is_some());
-        let mut tenants = Vec::from_iter(self.decisions.domains.is_empty().then(|| default.clone()));
+        let mut tenants = Vec::new();
         for domain in &self.decisions.domains {
             tenants.push(self.existing("domain", domain).await?);
         }

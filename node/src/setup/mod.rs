@@ -58,7 +58,10 @@ impl Setup {
         let survey = Survey::of(&self.session).await?;
         let stored = Choices::read(&self.directory)?;
         let image = self.image.as_ref().map(|image| image.ident.clone());
-        let choices = stored.merge(&Choices { cloud: Some(survey.cloud()), image, ..self.given.clone() }, &self.directory)?;
+        let mut choices = stored.merge(&Choices { cloud: Some(survey.cloud()), image, ..self.given.clone() }, &self.directory)?;
+        if choices.domains.is_empty() {
+            choices.domains.push(survey.default_domain.clone());
+        }
         let report = RefCell::new(Report::new(is_plan, survey.describe()));
         let run = Run { setup: self, decisions: choices.decide()?, survey, is_plan, report };
         if choices != stored {

@@ -4,13 +4,11 @@ use std::{fs::DirBuilder, os::unix::fs::DirBuilderExt as _, path::Path, time::Du
 
 use drivers_cloud::settings::MAX_NODE_CA_BYTES;
 use model::MemberId;
-use openstack_client::Target;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     Choices, Run,
     choices::{self, AUTOSCALER_PORT, PEER_PORT},
-    failed,
     identity::TRUSTEE_ADMIN,
     tls, usage,
 };
@@ -73,8 +71,7 @@ impl Run<'_> {
             let content = || Ok(self.api_authority()?.into_iter().chain(for_nodes.cloned().or_else(first)).collect());
             self.write_new("etc/node-ca.pem", content).await?;
         }
-        let default: Value = self.setup.session.get(Target::KEYSTONE, "/domains/default").await.map_err(failed)?;
-        self.write_new("etc/jeroboam.toml", || Ok(self.configuration(&default["domain"]["name"], has_node_ca))).await?;
+        self.write_new("etc/jeroboam.toml", || Ok(self.configuration(has_node_ca))).await?;
         let hosts: String = self.decisions.members.iter().map(|address| format!("    \"{address}\":\n")).collect();
         self.write_new("inventory.yml", || Ok(format!("---\njeroboam:\n  hosts:\n{hosts}"))).await?;
         self.write_new("kolla/jeroboam.cfg", || Ok(self.kolla_fragment())).await
@@ -133,14 +130,14 @@ impl Run<'_> {
         path.exists().then(|| certificates::read_certificates(&path)).transpose()
     }
 
-    fn configuration(&self, default_domain: &Value, has_node_ca: bool) -> String {
+    fn configuration(&self, has_node_ca: bool) -> String {
         let (survey, url) = (&self.survey, &self.decisions.api_url);
         let file = |is_there, name| if is_there { format!("/etc/jeroboam/{name}") } else { String::new() };
         // A JSON string or number is one of TOML too.
         let values = json!({
             "port": url.member_port(), "peer_port": PEER_PORT, "autoscaler_port": AUTOSCALER_PORT,
             "auth_url": survey.auth_url, "region": survey.region, "interface": survey.interface.as_str(),
-            "user": self.decisions.user, "default_domain": default_domain, "trustee_admin": TRUSTEE_ADMIN,
+            "user": self.decisions.user, "default_domain": survey.default_domain, "trustee_admin": TRUSTEE_ADMIN,
             "ca_file": file(self.setup.cloud_authorities.is_some(), "cloud-ca.pem"), "node_ca_file": file(has_node_ca, "node-ca.pem"),
             "api_url": url, "api_cidr": self.decisions.api_cidr, "autoscaler": format!("{}:{AUTOSCALER_PORT}", url.host),
         });

@@ -17,6 +17,8 @@ pub(super) struct Survey {
     pub(super) auth_url: String,
     pub(super) region: String,
     pub(super) interface: Interface,
+    /// The name of the domain with the ID `default`.
+    pub(super) default_domain: String,
     pub(super) has_cinder: bool,
     pub(super) has_octavia: bool,
 }
@@ -43,7 +45,9 @@ impl Survey {
             )));
         }
         let (has_cinder, has_octavia) = (has(Target::CINDER), has(Target::OCTAVIA));
-        Ok(Self { auth_url: session.auth_url().to_owned(), region, interface, has_cinder, has_octavia })
+        let default: Value = session.get(Target::KEYSTONE, "/domains/default").await.map_err(failed)?;
+        let default_domain = default["domain"]["name"].as_str().unwrap_or_default().to_owned();
+        Ok(Self { auth_url: session.auth_url().to_owned(), region, interface, default_domain, has_cinder, has_octavia })
     }
 
     /// Identifies the cloud.

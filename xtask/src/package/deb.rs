@@ -41,7 +41,9 @@ pub(super) fn build(Build { binary, version, commit, time }: &Build, output: &st
 
     // dpkg-shlibdeps insists on a source tree.
     files::write(&format!("{work}/debian/control"), "")?;
-    let libraries = cmd!("dpkg-shlibdeps -O {root}/usr/bin/jeroboam").directory(&work).read()?;
+    // A development build may use conda-forge's RocksDB, and its package then works only where that is.
+    let lenient = cmd!("ldd {binary}").read()?.contains(&files::cache("")).then_some("--ignore-missing-info");
+    let libraries = cmd!("dpkg-shlibdeps {lenient...} -O {root}/usr/bin/jeroboam").directory(&work).read()?;
     // The time orders the builds between two releases; a commit hash would not.
     let version = format!("{version}+git{}", cmd!("date -u -d @{time} +%Y%m%d%H%M%S").read()?);
     let (architecture, size) = (crate::install::architecture()?, cmd!("du -sk {root}").read()?);

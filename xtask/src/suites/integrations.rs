@@ -145,7 +145,8 @@ pub(crate) fn setup(steps: &[&str]) -> Result<()> {
     cargo::build(&["jeroboam", "testkit"])?;
     let packages = cache("machines/packages");
     files::clear(&packages)?;
-    let mut variables = vec![format!("JEROBOAM_PACKAGE={}", package::pack_deb(&cargo::member(), &packages)?)];
+    let member = cargo::member();
+    let mut variables = vec![format!("JEROBOAM_PACKAGE={}", package::pack_deb(&member, &packages)?), format!("JEROBOAM_BINARY={member}")];
     if steps.is_empty() || steps.contains(&"upgrade") {
         variables.push(format!("JEROBOAM_RELEASED_PACKAGE={}", package::pack_deb(&cargo::previous("728cfd8")?, &packages)?));
     }
