@@ -16,13 +16,13 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 import requests
 
-from cloud import OUTSIDE, ROOT, WORK, Json, Tenant, eventually, log, machines, run
+from cloud import OUTSIDE, ROOT, WORK, Json, Tenant, eventually, log, machines, run, run_steps
 
 HOME = WORK / "operator"
 CACHE = Path(os.environ["TEST_CLOUD_HOME"]).parent
@@ -323,20 +323,5 @@ def upgrade() -> None:
     assert status["cluster_version"] == status["supported_version"] > 15 and len(voters()) == 3
 
 
-STEPS: dict[str, Callable[[], None]] = {
-    step.__name__: step for step in (forget, hosts, tutorial, second_run, whole_cloud, faults, membership, broken_change, upgrade)
-}
-
-
-def main(names: list[str]) -> None:
-    if unknown := [name for name in names if name not in STEPS]:
-        sys.exit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(STEPS)}")
-    for name in names or STEPS:
-        print(name, flush=True)
-        began = time.monotonic()
-        STEPS[name]()
-        print(f"{name}: ok, {time.monotonic() - began:.0f} s", flush=True)
-
-
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    run_steps([forget, hosts, tutorial, second_run, whole_cloud, faults, membership, broken_change, upgrade], sys.argv[1:])

@@ -13,7 +13,6 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
@@ -21,7 +20,7 @@ from keystoneauth1.exceptions import BadRequest, NotFound
 from openstack.exceptions import SDKException
 
 import registry
-from cloud import OUTSIDE, WORK, Cluster, Json, Tenant, eventually, log, machines, run
+from cloud import OUTSIDE, WORK, Cluster, Json, Tenant, eventually, log, machines, run, run_steps
 
 URL = "http://127.0.0.1:15522/v1"
 MANAGEMENT = Path(os.environ["TEST_CLOUD_MANAGEMENT"]) / "pki" / "admin.kubeconfig"
@@ -193,24 +192,13 @@ def delete_topology() -> None:
 
 
 ALL = [create_chart, resize_chart, stopped_server, delete_chart, create_topology, inspect_topology, delete_topology]
-STEPS: dict[str, Callable[[], None]] = {step.__name__: step for step in ALL}
 
 
 def serve_images() -> None:
     registry.listen(OUTSIDE, registry.PORT, lambda name, _: registry.manifest(STATE / name) if name == CLOUD_CONTROLLER else None)
 
 
-def main(names: list[str]) -> None:
-    if unknown := [name for name in names if name not in STEPS]:
-        sys.exit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(STEPS)}")
+if __name__ == "__main__":
     WORK.mkdir(parents=True, exist_ok=True)
     serve_images()
-    for name in names or STEPS:
-        print(name, flush=True)
-        began = time.monotonic()
-        STEPS[name]()
-        print(f"{name}: ok, {time.monotonic() - began:.0f} s", flush=True)
-
-
-if __name__ == "__main__":
-    main(sys.argv[1:])
+    run_steps(ALL, sys.argv[1:])
