@@ -304,7 +304,7 @@ def load(url: str, authority: Path) -> Iterator[None]:
 
 
 def upgrade() -> None:
-    """The role upgrades a group of 728cfd8 behind Kolla's fragment, and no request fails."""
+    """The role upgrades a group of 728cfd8 behind Kolla's fragment, rolls it back and upgrades it again. No request fails."""
     url, released = f"https://{OUTSIDE}:9621/v1", os.environ["JEROBOAM_RELEASED_PACKAGE"]
     for address in HOSTS[:3]:
         wipe(address)
@@ -314,7 +314,16 @@ def upgrade() -> None:
     with kolla_balancer("old"):
         notes = eventually("the load balancer", lambda: json.loads(shell("jeroboam setup --dir old --json 2>/dev/null"))["notes"])
         assert any("the catalog is left as it is" in note for note in notes), notes
+        assert changes(shell(f"{PLAYBOOK} -i old/inventory.yml -e jeroboam_package={package()} --check")) == 3
+        assert {member["program"] for member in group()["members"]} == {"0.2.0"}
+        # As for a group that was set up by hand.
+        (HOME / "bare").mkdir(exist_ok=True)
+        shutil.copy(HOME / "old/inventory.yml", HOME / "bare")
         with load(url, HOME / "old/api-ca.pem"):
+            play("bare", package())
+            assert "--allow-downgrades" in play("bare", released, status=2)
+            play("bare", released, jeroboam_allow_downgrade=True)
+            assert {member["program"] for member in group()["members"]} == {"0.2.0"}
             play("old", package(), jeroboam_finalize=True)
         assert changes(play("old", package(), jeroboam_finalize=True)) == 0
         shell("jeroboam setup --dir old --replace-endpoint")
