@@ -79,13 +79,18 @@ def add_flavors() -> None:
         call("POST", "compute", "/flavors", json={"flavor": {"name": "virtual", "ram": 2048, "vcpus": 1, "disk": 10}})
 
 
-def add_zones() -> None:
+def wait_for_hosts() -> None:
+    """A server ends in ERROR if the scheduler picks a host that is not mapped to its cell yet."""
+
     def unmapped() -> set[str]:
         known = {entry["service"]["host"] for entry in call("GET", "compute", "/os-hypervisors/detail")["hypervisors"]}
         return {host for hosts in ZONES.values() for host in hosts} - known
 
     if not wait(300, lambda: not unmapped(), pause=2):
         raise TimeoutError(f"Nova lacks the hosts {unmapped()}")
+
+
+def add_zones() -> None:
     present = {entry["name"]: entry for entry in call("GET", "compute", "/os-aggregates")["aggregates"]}
     for zone, hosts in ZONES.items():
         body = {"aggregate": {"name": zone, "availability_zone": zone}}
@@ -128,6 +133,7 @@ if "ovn" not in [provider["name"] for provider in call("GET", "load-balancer", "
 add_provider_network()
 if LIBVIRT:
     add_disk_image()
+wait_for_hosts()
 if len(ZONES) > 1:
     add_zones()
 if os.environ.get("TEST_CLOUD_IRONIC") == "1":
