@@ -102,6 +102,8 @@ pub struct Settings {
     pub confine_trusts: model::version::Coverage,
     /// The declarations of the drivers that this release knows, in order of preference. Default: none.
     pub catalog: &'static [&'static dyn Capabilities],
+    /// The drivers that this member announces. Default: none.
+    pub own_drivers: Vec<String>,
     /// Rate limit per source address on this member. Default: unlimited.
     pub source_rate: Option<Rate>,
     /// Rate limit per project on this member. Default: unlimited.
@@ -153,6 +155,7 @@ impl Default for Settings {
             trusts: false,
             confine_trusts: model::version::Coverage::New,
             catalog: &[],
+            own_drivers: Vec::new(),
             source_rate: None,
             project_rate: None,
             cors_origins: Vec::new(),

@@ -153,6 +153,7 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
         keyring: keyring.clone(),
         key_store,
         lookups,
+        own_drivers: registry.names(),
         control: Some(handler.clone()),
         tracer: tracer.clone(),
         ..api_settings(&config)

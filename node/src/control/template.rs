@@ -16,9 +16,8 @@ const SEARCHED: usize = 1000;
 
 pub(super) async fn spec(handle: &Handle, ident: Option<&str>) -> Result<String, String> {
     let view = handle.read(Consistency::Linearizable, Instant::now() + REQUEST_TIMEOUT).await.map_err(error_message)?.view;
-    let fits = |template: &Template| {
-        template.spec.coe == "kubernetes"
-            && template.spec.driver.as_deref().is_none_or(|name| name == drivers_openstack::NAME || name.starts_with("k8s_"))
+    let fits = |Template { spec, .. }: &Template| {
+        spec.coe == "kubernetes" && api::named_driver(spec).is_none_or(|name| name == drivers_openstack::NAME)
     };
     let template = match ident {
         Some(ident) => {

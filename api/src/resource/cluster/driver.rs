@@ -46,14 +46,14 @@ pub(crate) fn check(call: &Call<'_>, driver: &str, check: impl FnOnce(&dyn Capab
 /// # Errors
 /// 400 for a name that is neither in the catalog nor one of Magnum's, and that no member announces.
 pub(crate) fn check_exists(call: &Call<'_>, view: &(impl View + ?Sized), driver: &str) -> Result<(), Error> {
-    if capabilities(call, driver).is_some() || is_magnum(driver) || announced(view)?.iter().any(|name| name == driver) {
+    if capabilities(call, driver).is_some() || is_magnum(driver) || announced(view, &call.app.settings)?.iter().any(|name| name == driver) {
         return Ok(());
     }
     Err(Error::invalid(format!("there is no driver {:?}", shortened(driver))))
 }
 
 /// The driver that `template` names, unless it leaves the choice open or names one of Magnum's.
-pub(super) fn named(template: &TemplateSpec) -> Option<&str> {
+pub fn named(template: &TemplateSpec) -> Option<&str> {
     template.driver.as_deref().filter(|driver| !is_magnum(driver))
 }
 
@@ -62,7 +62,7 @@ pub(super) fn named(template: &TemplateSpec) -> Option<&str> {
 /// # Errors
 /// 400 if no member has a suitable driver.
 pub(super) fn choose(view: &(impl View + ?Sized), template: &TemplateSpec, settings: &Settings) -> Result<String, Error> {
-    select(template, settings, &announced(view)?, model::meta::cluster_version(view)?).map(str::to_owned)
+    select(template, settings, &announced(view, settings)?, model::meta::cluster_version(view)?).map(str::to_owned)
 }
 
 fn select<'a>(template: &'a TemplateSpec, settings: &'a Settings, announced: &[String], cluster_version: u32) -> Result<&'a str, Error> {
@@ -101,7 +101,7 @@ pub(crate) fn usable<'a>(
     view: &dyn View,
     settings: &'a Settings,
 ) -> Result<impl Iterator<Item = &'static dyn Capabilities> + use<'a>, Error> {
-    let (announced, version) = (announced(view)?, model::meta::cluster_version(view)?);
+    let (announced, version) = (announced(view, settings)?, model::meta::cluster_version(view)?);
     let is_announced = move |driver: &&dyn Capabilities| announced.iter().any(|name| name == driver.name());
     let on_members = settings.catalog.iter().copied().filter(is_announced);
     Ok(on_members.filter(move |driver| is_usable(*driver, settings, version)))
@@ -162,8 +162,10 @@ fn enabled(driver: &str, settings: &Settings) -> Result<(), Error> {
     Ok(())
 }
 
-fn announced(view: &(impl View + ?Sized)) -> Result<Vec<String>, Fault> {
-    Ok(member::query::all(view)?.into_iter().flat_map(|member| member.drivers).filter(|driver| !driver.contains(ENGINE)).collect())
+/// A member serves requests before its own announcement is in the log.
+fn announced(view: &(impl View + ?Sized), settings: &Settings) -> Result<Vec<String>, Fault> {
+    let recorded = member::query::all(view)?.into_iter().flat_map(|member| member.drivers);
+    Ok(recorded.chain(settings.own_drivers.iter().cloned()).filter(|driver| !driver.contains(ENGINE)).collect())
 }
 
 /// Whether a driver changes running clusters, takes snapshots and supports short-lived credentials.

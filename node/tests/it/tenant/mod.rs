@@ -240,3 +240,14 @@ fn the_driver_openstack_shows_its_plan_and_the_stage_of_each_node() {
     assert_eq!(tenant.json(&format!("cluster operation cancel {open}"))["state"], "CANCELLED");
     tenant.fails("cluster wait web", 1, "CREATE_FAILED");
 }
+
+/// A silent Docker Engine delays the announcement by two seconds.
+#[test]
+fn a_member_accepts_a_cluster_before_it_has_announced_its_drivers() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = format!("tcp://{}", silent.local_addr().unwrap());
+    let tenant = Tenant::new(1, |_, _| vec![("drivers.docker.endpoint".to_owned(), endpoint.clone())]);
+    tenant.text(DOCKER);
+    tenant.text("cluster create web -t docker");
+    assert_eq!(tenant.json("cluster show web")["status"], "CREATE_IN_PROGRESS");
+}
