@@ -23,10 +23,12 @@ impl Run<'_> {
         let (members, url) = (self.members_session().await?, &self.decisions.api_url);
         // Magnum has no such route.
         if let Err(error) = members.get::<Value>(MEMBERS, STATUS).await {
-            let later = [
-                template.as_ref().map(describe),
-                Some(format!("add {url} to the catalog, unless that has another {SERVICE_TYPE} endpoint")),
-            ];
+            let register = if self.setup.replaces_endpoint {
+                format!("point the catalog's {SERVICE_TYPE} endpoints at {url}, if that run has --replace-endpoint too")
+            } else {
+                format!("add {url} to the catalog, unless that has another {SERVICE_TYPE} endpoint")
+            };
+            let later = [template.as_ref().map(describe), Some(register)];
             self.report.borrow_mut().waiting = Some(Waiting { reason: error.to_string(), actions: later.into_iter().flatten().collect() });
             return Ok(());
         }
