@@ -1,9 +1,9 @@
 //! The sessions with which a driver's user acts in its tenants' projects. Clusters thus outlive their creator's account.
 
-use std::{convert::Infallible, sync::Arc};
+use std::sync::Arc;
 
 use drivers_core::cache::Cache;
-use openstack_client::{Credentials, Scope};
+use openstack_client::Credentials;
 
 /// The most sessions that are kept without being in use.
 const SPARE: usize = 4096;
@@ -21,8 +21,6 @@ impl<T> Default for Tenants<T> {
 impl<T> Tenants<T> {
     /// Returns a project's session, which `open` creates from `own` with that scope. `None` if `own` is bound to its project.
     pub fn get(&self, own: &Credentials, project: &str, open: impl FnOnce(Credentials) -> T) -> Option<Arc<T>> {
-        let Credentials::Password { user, password, .. } = own else { return None };
-        let scoped = || Credentials::Password { user: user.clone(), password: password.clone(), scope: Scope::Project(project.to_owned()) };
-        self.0.get(project.to_owned(), |_| true, || Ok::<_, Infallible>(open(scoped()))).ok()
+        self.0.get(project.to_owned(), |_| true, || own.in_project(project).map(open).ok_or(())).ok()
     }
 }

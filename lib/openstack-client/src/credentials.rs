@@ -147,6 +147,12 @@ pub enum Credentials {
 }
 
 impl Credentials {
+    /// Returns the same login for the project with this ID; `None` if it is bound to its own.
+    pub fn in_project(&self, project: &str) -> Option<Self> {
+        let Self::Password { user, password, .. } = self else { return None };
+        Some(Self::Password { user: user.clone(), password: password.clone(), scope: Scope::Project(project.to_owned()) })
+    }
+
     /// Returns the request body.
     pub(crate) fn body(&self) -> Value {
         let (identity, scope) = match self {

@@ -2,7 +2,6 @@
 //! that snapshots can be stored.
 
 use bytes::Bytes;
-use drivers_cloud::tenants::Tenants;
 use drivers_openstack::{NAME, Settings};
 use futures::future::join_all;
 use http::{Request, StatusCode, header};
@@ -14,6 +13,8 @@ use super::Finding;
 const SAMPLE: usize = 5;
 /// Keystone lists the implied roles too, so `admin` and `manager` count.
 const MEMBER_ROLES: [&str; 2] = ["member", "_member_"];
+/// OpenStack's roles that allow no server.
+const LESSER_ROLES: [&str; 5] = ["reader", "service", "creator", "heat_stack_owner", "heat_stack_user"];
 
 /// Logs in to a sample of the other projects, because any role makes Keystone list one.
 pub(super) async fn projects(session: &Session, token: &Token, own: &Credentials) -> Finding {
@@ -28,18 +29,26 @@ pub(super) async fn projects(session: &Session, token: &Token, own: &Credentials
     if projects.is_empty() {
         return Finding::fail(NAME, format!("{user} has a role only in its own project, and clusters are created in their tenants'"), cure);
     }
-    let tenants = Tenants::default();
-    let lacks_role = async |id: &String| {
-        let granted = tenants.get(own, id, |credentials| session.with_credentials(credentials))?.granted().await;
-        let is_member = granted.is_ok_and(|granted| granted.token.roles.iter().any(|role| MEMBER_ROLES.contains(&role.name.as_str())));
-        (!is_member).then(|| id.clone())
+    let inspect = async |id: &String| {
+        let scoped = session.with_credentials(own.in_project(id)?);
+        match scoped.granted().await {
+            Ok(granted) => shortage(&Vec::from_iter(granted.token.roles.iter().map(|role| role.name.as_str())))
+                .map(|is_certain| (format!("{user} lacks the role member in the project {id}"), is_certain)),
+            Err(error) => Some((format!("{user} failed to log in to the project {id}: {error}"), false)),
+        }
     };
-    let sample = join_all(projects.iter().step_by(projects.len().div_ceil(SAMPLE)).map(lacks_role)).await;
-    match sample.iter().flatten().next().map(|id| format!("{user} lacks the role member in the project {id}")) {
+    let sample = join_all(projects.iter().step_by(projects.len().div_ceil(SAMPLE)).map(inspect)).await;
+    match sample.iter().flatten().next() {
         None => Finding::good(NAME, format!("{user} has a role in {count} projects")),
-        Some(found) if sample.contains(&None) => Finding::note(NAME, found, cure),
-        Some(found) => Finding::fail(NAME, found, cure),
+        Some((found, _)) if sample.iter().all(|project| matches!(project, Some((_, true)))) => Finding::fail(NAME, found, cure),
+        Some((found, _)) => Finding::note(NAME, found, cure),
     }
+}
+
+/// Returns `None` for a member's roles, or else whether they certainly do not suffice. A cloud's policy may use names of its own.
+fn shortage(roles: &[&str]) -> Option<bool> {
+    let is_lesser = |role: &&str| LESSER_ROLES.contains(role) || role.starts_with("load-balancer_");
+    (!roles.iter().any(|role| MEMBER_ROLES.contains(role))).then(|| roles.iter().all(is_lesser))
 }
 
 /// Sends an invalid token, as a node would, with the CAs that nodes trust. This host may have other routes than a node.
@@ -76,4 +85,16 @@ pub(super) async fn snapshot_store(settings: &Settings) -> Option<Finding> {
         Ok(()) => Finding::good(NAME, "the store for snapshots accepts objects"),
         Err(error) => Finding::fail(NAME, error, cure),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_known_roles_make_a_missing_one_certain() {
+        assert_eq!(shortage(&["reader", "member"]), None);
+        assert_eq!(shortage(&["reader", "load-balancer_member"]), Some(true));
+        assert_eq!(shortage(&["reader", "tenant-operator"]), Some(false));
+    }
 }
