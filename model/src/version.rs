@@ -31,6 +31,9 @@ pub const VERSION: u32 = 22;
 /// The cluster version from which clusters of Magnum are adopted.
 pub const ADOPTION: u32 = 22;
 
+/// The cluster version from which drained nodes leave load balancers. An older member would uncordon a node without putting it back.
+pub const LEAVES_BALANCERS: u32 = 22;
+
 /// The cluster version from which the containers of every new Swarm cluster have a network of their own.
 pub const CONTAINER_NETWORKS: u32 = 21;
 

@@ -90,13 +90,12 @@ impl Workload {
         Ok(!nodes.is_empty() && nodes.iter().all(|node| node["metadata"]["annotations"][OWNER_ANNOTATION] == OWNER))
     }
 
-    /// Makes one attempt to drain a node. Returns the reason to try again.
-    pub(super) async fn drain(&self, cluster: Uuid, name: &str) -> Result<Option<String>, Error> {
-        let (mark, node) = (
-            Mark { cluster: cluster.into(), epoch: u64::MAX, operation: cluster.into() },
-            NodeDrain { name: name.to_owned(), server: String::new(), leaves_balancers: true },
-        );
-        Ok(match with_timeout(limit::CHANGE, "drain a node", drain(&self.0, &mark, &[node])).await? {
+    /// Makes one attempt to drain these nodes. Returns the reason to try again.
+    pub(super) async fn drain(&self, cluster: Uuid, names: &[&str]) -> Result<Option<String>, Error> {
+        let mark = Mark { cluster: cluster.into(), epoch: u64::MAX, operation: cluster.into() };
+        let request = |name: &&str| NodeDrain { name: (*name).to_owned(), server: String::new(), leaves_balancers: true };
+        let nodes = Vec::from_iter(names.iter().map(request));
+        Ok(match with_timeout(limit::CHANGE, "drain the nodes", drain(&self.0, &mark, &nodes)).await? {
             Drain::Done => None,
             Drain::LeavingBalancers(delay) => {
                 tokio::time::sleep(delay).await;

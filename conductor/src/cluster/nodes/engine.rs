@@ -8,7 +8,7 @@ use drivers_core::{
     DesiredCluster, Engine, Error, Mark, ObservedNode,
     engine::{Drain, NodeDrain, NodeReport},
 };
-use model::{meta, operation::Machine};
+use model::{meta, operation::Machine, version::LEAVES_BALANCERS};
 use tokio::time::Instant;
 
 use super::{NodeChange, survey, wait::Wait};
@@ -16,8 +16,6 @@ use crate::{cluster::job::Job, shared::Shared};
 
 /// The time that volumes get to detach from drained nodes. Deleting the server detaches the rest, but their pods then start minutes later.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(120);
-/// The cluster version from which drained nodes leave load balancers. An older member would uncordon a node without putting it back.
-const LEAVES_BALANCERS: u32 = 22;
 
 /// The behaviour of a wait while the cluster's API is unavailable.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -145,33 +143,23 @@ impl NodeChange<'_> {
                 Err(held @ Error::Refused(_)) => return Err(held),
                 Err(unknown) => Err(unknown),
             };
-            let reason = match drained {
-                Ok(Drain::Done) => return Ok(()),
-                Ok(Drain::Waiting(reason)) => reason,
-                Ok(Drain::Detaching(reason)) => {
-                    let is_patient = emptied.get_or_insert_with(Instant::now).elapsed() < DETACH_TIMEOUT;
-                    let Some(pause) = wait.next_pause(self.shared, self.mark.operation, &reason).await.ok().filter(|_| is_patient) else {
-                        tracing::warn!(cluster = %self.desired.id, reason, "ending a drain although a volume has not detached");
-                        return Ok(());
-                    };
-                    self.pacer.report(&format!("waiting for volumes to detach: {reason}")).await;
-                    self.pacer.pause(pause).await?;
+            let (reason, patience) = match drained.unwrap_or_else(|error| Drain::Waiting(unavailable(&error))) {
+                Drain::Done => return Ok(()),
+                Drain::Waiting(reason) => {
+                    self.wait(&wait, &reason).await?;
                     continue;
                 }
-                Ok(Drain::LeavingBalancers(delay)) => {
-                    let (reason, waited) =
-                        ("the load balancers of its services are dropping the nodes", emptied.get_or_insert_with(Instant::now).elapsed());
-                    let Some(pause) = wait.next_pause(self.shared, self.mark.operation, reason).await.ok().filter(|_| waited < delay)
-                    else {
-                        return Ok(());
-                    };
-                    self.pacer.report(reason).await;
-                    self.pacer.pause(pause).await?;
-                    continue;
-                }
-                Err(error) => unavailable(&error),
+                Drain::Detaching(reason) => (format!("waiting for volumes to detach: {reason}"), DETACH_TIMEOUT),
+                Drain::LeavingBalancers(delay) => ("the load balancers of its services are dropping the nodes".to_owned(), delay),
             };
-            self.wait(&wait, &reason).await?;
+            // The nodes are empty, so the end of this wait is no failure.
+            let is_patient = emptied.get_or_insert_with(Instant::now).elapsed() < patience;
+            let Some(pause) = wait.next_pause(self.shared, self.mark.operation, &reason).await.ok().filter(|_| is_patient) else {
+                tracing::info!(cluster = %self.desired.id, reason, "ending a drain, because its nodes are empty and the time is up");
+                return Ok(());
+            };
+            self.pacer.report(&reason).await;
+            self.pacer.pause(pause).await?;
         }
     }
 

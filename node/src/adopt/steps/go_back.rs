@@ -151,14 +151,19 @@ impl Run<'_> {
             Ok(Some(shortage + &cause))
         };
         self.act("wait for the workers of Cluster API", self.wait(missing)).await?;
-        for name in leaving.iter().map(name_of) {
-            let drain = async {
-                self.wait(async || workload.drain(self.id, name).await.map_err(|error| error.to_string())).await?;
-                workload.delete_node(name).await.map_err(|error| error.to_string())
-            };
-            self.act(&format!("drain the node {name}"), drain).await?;
+        // As one batch, so that no pod moves twice, and load balancers are waited for once.
+        let names = Vec::from_iter(leaving.iter().map(name_of));
+        if names.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        let drain = async {
+            self.wait(async || workload.drain(self.id, &names).await.map_err(|error| error.to_string())).await?;
+            for name in &names {
+                workload.delete_node(name).await.map_err(|error| error.to_string())?;
+            }
+            Ok::<_, String>(())
+        };
+        self.act(&format!("drain the node{} {}", if names.len() == 1 { "" } else { "s" }, names.join(", ")), drain).await
     }
 
     async fn drop_records(&self) -> Result<(), String> {
