@@ -17,16 +17,17 @@ pub(crate) fn build(output: &str) -> Result<()> {
     ensure!(files::list(output).is_empty(), "{output} is not empty; a release must not mix with the files of another");
     let (version, chart) = (env!("CARGO_PKG_VERSION"), files::read(&format!("{CHART}/Chart.yaml"))?);
     let notes = notes(&files::read("docs/reference/release-notes.md")?, version)?;
-    ensure!(chart.contains(&format!("\nappVersion: \"{version}\"\n")), "the chart's appVersion is not {version}");
+    for line in [format!("version: {version}"), format!("appVersion: \"{version}\"")] {
+        ensure!(chart.lines().any(|found| found == line), "the chart lacks the line {line}");
+    }
     let binary = if variable("JEROBOAM_BINARY").is_some() { cargo::member() } else { compile()? };
     let (_directory, build) = stripped(&binary, output)?;
     ensure!(build.version == version, "{binary} has the version {}, not {version}", build.version);
 
     deb::build(&build, output)?;
     oci::build(&build, output)?;
-    let chart_version = chart.lines().find_map(|line| line.strip_prefix("version: ")).context("the chart has no version")?;
     let in_chart = |path: String| (path.replacen("deploy/helm/", "", 1), path);
-    archive(&build, sources(&[CHART])?.into_iter().map(in_chart), &format!("{output}/jeroboam-{chart_version}.tgz"))?;
+    archive(&build, sources(&[CHART])?.into_iter().map(in_chart), &format!("{output}/jeroboam-{version}.tgz"))?;
     tarballs(&build, &format!("{binary}-client"), output)?;
     for package in ["jeroboam", "jeroboam-client"] {
         files::write(&format!("{output}/{package}_{version}.cdx.json"), format!("{:#}\n", sbom::of(package, &build)?))?;
