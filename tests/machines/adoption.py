@@ -14,12 +14,13 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 
 from keystoneauth1.exceptions import Conflict, NotFound
 
 import magnum
 import workloads
-from cloud import MEMBERS, Cluster, Json, Tenant, configure_members, eventually, log, run
+from cloud import MEMBERS, Cluster, Json, Tenant, configure_members, eventually, log, run, run_step
 from magnum import MANAGEMENT, management
 
 CSI_CLUSTER = "cinder.csi.openstack.org/cluster"
@@ -279,10 +280,7 @@ def main(name: str = "", *steps: str) -> None:
         magnum.keep_adapting_containerd()
     subject = Subject(clusters[name])
     for step in steps or STEPS:
-        print(step, flush=True)
-        began = time.monotonic()
-        STEPS[step](subject)
-        print(f"{step}: ok, {time.monotonic() - began:.0f} s", flush=True)
+        run_step(step, partial(STEPS[step], subject))
 
 
 if __name__ == "__main__":

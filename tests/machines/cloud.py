@@ -52,16 +52,20 @@ def eventually(what: str, check: Callable[[], T | None], timeout_s: float = 300)
     raise AssertionError(f"timed out waiting for {what}{last}")
 
 
+def run_step(name: str, step: Callable[[], None]) -> None:
+    print(name, flush=True)
+    began = time.monotonic()
+    step()
+    print(f"{name}: ok, {time.monotonic() - began:.0f} s", flush=True)
+
+
 def run_steps(steps: list[Callable[[], None]], names: list[str]) -> None:
     """Runs the named steps, or else all."""
     known = {step.__name__: step for step in steps}
     if unknown := [name for name in names if name not in known]:
         raise SystemExit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(known)}")
     for name in names or known:
-        print(name, flush=True)
-        began = time.monotonic()
-        known[name]()
-        print(f"{name}: ok, {time.monotonic() - began:.0f} s", flush=True)
+        run_step(name, known[name])
 
 
 def configure_members(with_openstack: bool, catalog: Path | None = None, settings: str = "") -> None:

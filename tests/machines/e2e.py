@@ -17,7 +17,7 @@ from pathlib import Path
 import yaml
 
 import e2e_images
-from cloud import WORK, Cluster, Json, Tenant, configure_members, log, machines, run
+from cloud import WORK, Cluster, Json, Tenant, configure_members, log, machines, run, run_steps
 from e2e_images import DIRECTORY
 
 TOTAL, GOAL = 424, 350
@@ -149,18 +149,11 @@ def delete() -> None:
 
 
 def main(names: list[str]) -> None:
-    steps = {step.__name__: step for step in (create, versions, parallel, serial, counts, delete)}
-    if unknown := [name for name in names if name not in steps]:
-        sys.exit(f"unknown steps: {' '.join(unknown)}; the steps are: {' '.join(steps)}")
     if not DIRECTORY.is_dir():
         print("e2e: SKIPPED: TEST_CLOUD_E2E names no directory with e2e.test and its programs", flush=True)
         return
     e2e_images.serve()
-    for name in names or steps:
-        print(name, flush=True)
-        began = time.monotonic()
-        steps[name]()
-        print(f"{name}: ok, {time.monotonic() - began:.0f} s", flush=True)
+    run_steps([create, versions, parallel, serial, counts, delete], names)
 
 
 if __name__ == "__main__":

@@ -24,7 +24,22 @@ import registry
 import released
 import sequences
 import topology
-from cloud import HEAT, KILLS, OUTSIDE, ROOT, WORK, Cluster, Tenant, configure_members, etcd_members, eventually, log, machines, run
+from cloud import (
+    HEAT,
+    KILLS,
+    OUTSIDE,
+    ROOT,
+    WORK,
+    Cluster,
+    Tenant,
+    configure_members,
+    etcd_members,
+    eventually,
+    log,
+    machines,
+    run,
+    run_step,
+)
 from services import start_s3
 from workloads import Availability, deploy_web, fetch, pod, start
 
@@ -486,10 +501,7 @@ def main(names: list[str]) -> None:
             registry.serve(OUTSIDE, addons.DIRECTORY)
         if not HEAT:
             stop_heat()
-        print(name, flush=True)
-        began = time.monotonic()
-        STEPS[name]()
-        print(f"{name}: ok, {time.monotonic() - began:.0f} s", flush=True)
+        run_step(name, STEPS[name])
 
 
 if __name__ == "__main__":
