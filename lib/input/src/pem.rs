@@ -21,7 +21,7 @@ struct Block<'a> {
     body: &'a str,
 }
 
-/// Returns the certificates in a file or bundle.
+/// Returns the certificates in a file or bundle. The result may be published: it never has a key that was beside them.
 ///
 /// # Errors
 /// There is no certificate, or one is damaged.
@@ -32,6 +32,7 @@ pub fn certificates(bytes: &[u8]) -> Result<String, Error> {
     // A CA bundle is a parameter of Heat stacks, where any change updates the machines. So a file that needs no repair stays as it is.
     if let Ok(original) = std::str::from_utf8(bytes)
         && !original.contains(BOM)
+        && !original.contains("PRIVATE KEY")
     {
         let lines = Text::new(format!("\n{}\n", original.replace("\r\n", "\n")));
         if standard.iter().all(|block| lines.contains(&format!("\n{}", block.as_str()))) {
@@ -165,6 +166,14 @@ mod tests {
     fn a_bundle_that_needs_no_repair_is_unchanged() {
         let bundle = format!("# Root CA\n{0}\n{0}", block("CERTIFICATE")).replace('\n', "\r\n");
         assert_eq!(certificates(bundle.as_bytes()).unwrap(), bundle);
+    }
+
+    #[test]
+    fn certificates_never_include_a_key() {
+        let (one, key) = (block("CERTIFICATE"), block("EC PRIVATE KEY"));
+        for file in [format!("{one}{key}"), format!("{key}{one}"), format!("{one}# {}", key.replace('\n', "\n# "))] {
+            assert_eq!(certificates(file.as_bytes()).unwrap(), one);
+        }
     }
 
     #[test]
