@@ -39,7 +39,7 @@ const KEY: &str = "member.key";
 pub(crate) const SECRETS: &str = "secrets.key";
 
 /// The files created with a CA, in the order in which they are moved into place.
-const CA_FILES: [&str; 4] = [CA_KEY, SECRETS, CA_CERTIFICATE, CLUSTER];
+pub(crate) const CA_FILES: [&str; 4] = [CA_KEY, SECRETS, CA_CERTIFICATE, CLUSTER];
 
 /// The staging directory in which a new CA is written.
 const STAGING: &str = ".authority.new";

@@ -33,7 +33,7 @@ impl Validity {
         Self::of(pem).ok_or_else(|| Error::Certificates(format!("{}: its first certificate cannot be parsed", path.display())))
     }
 
-    fn require_current(self, path: &Path) -> Result<(), Error> {
+    pub(crate) fn require_current(self, path: &Path) -> Result<(), Error> {
         let time = |second| jiff::Timestamp::from_second(second).unwrap_or_default();
         let problem = match now_s() {
             now_s if now_s < self.from_s => format!("is not valid before {}", time(self.from_s)),

@@ -1,7 +1,7 @@
 //! `--trial`: boots one server, and explains each URL that it does not reach.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use drivers_openstack::trial::{Cause, Failure, Outcome, Probe, Purpose, Trial};
+use drivers_openstack::trial::{BUSY, Cause, Failure, Outcome, Probe, Purpose, Trial};
 use model::template::TemplateSpec;
 use prost::Message as _;
 use raft::platform::{OsRandom, OsWallClock, RandomSource as _, WallClock as _};
@@ -23,7 +23,8 @@ async fn attempt(config: &Config, template: Option<&str>) -> Result<Vec<Finding>
     let is_off = || Finding::fail(CHECK, "the driver openstack is off", "configure [drivers.openstack], or run `jeroboam setup`");
     let settings = config.drivers.openstack.as_ref().ok_or_else(is_off)?;
     let template = read_template(config, template).map_err(|error| {
-        Finding::fail(CHECK, error, "start this member, and name a template with --trial=TEMPLATE; `jeroboam setup` publishes one")
+        let cure = "the trial needs a running member and a template; name one with --trial=TEMPLATE, or publish one with `jeroboam setup`";
+        Finding::fail(CHECK, error, cure)
     })?;
     let unprepared = |error: String| {
         Finding::fail(CHECK, printable(&error), format!("correct the failures above, or the template {}", printable(&template.name)))
@@ -39,7 +40,8 @@ async fn attempt(config: &Config, template: Option<&str>) -> Result<Vec<Finding>
     let journal = config.member.data_dir.join(JOURNAL);
     let trial =
         Trial { settings, session: &session, template: &template, id: OsRandom.uuid(), journal: &journal, now_ms: || OsWallClock.now_ms() };
-    let Outcome { probes, deletion } = Box::pin(trial.run(stop)).await.map_err(unprepared)?;
+    let refused = |error: String| if error == BUSY { Finding::fail(CHECK, error, "wait for its end") } else { unprepared(error) };
+    let Outcome { probes, deletion } = Box::pin(trial.run(stop)).await.map_err(refused)?;
     let mut findings = probes.map_or_else(|failure| vec![explain(failure)], |probes| probes.iter().map(judge).collect());
     findings.push(deletion.map_or_else(
         |cause| Finding::fail(CHECK, printable(&cause), "run the trial on this host again, which deletes them first"),

@@ -112,7 +112,12 @@ impl Choices {
         // A killed run may have left the temporary file of this one.
         let is_foreign = |entry: std::fs::DirEntry| !entry.file_name().to_string_lossy().starts_with(".tmp");
         if std::fs::read_dir(directory).into_iter().flatten().flatten().any(is_foreign) {
-            return Err(usage(format!("{} has files, but no {FILE}; name a new directory with --dir", directory.display())));
+            let fix = if directory.join("etc/jeroboam.toml").exists() {
+                "restore it, or write {} into it and repeat the first run's options"
+            } else {
+                "name a new directory with --dir"
+            };
+            return Err(usage(format!("{} has files, but no {FILE}; {fix}", directory.display())));
         }
         Ok(Self::default())
     }

@@ -7,7 +7,7 @@ use input::percent::encoded;
 use openstack_client::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, Target, User};
 use serde_json::{Value, json};
 
-use super::{Run, failed, site, usage};
+use super::{Run, choices, failed, site, usage};
 use crate::Error;
 
 const DEFAULT_DOMAIN: &str = "default";
@@ -87,7 +87,12 @@ impl Run<'_> {
         let for_octavia = Some(self.find("role", "load-balancer_member", None).await?).filter(|role| role.id.is_some());
         let mut tenants = Vec::new();
         for domain in &self.decisions.domains {
-            tenants.push(self.existing("domain", domain).await?);
+            match self.existing("domain", domain).await {
+                Err(Error::Config(missing)) if !self.setup.given.domains.contains(domain) => {
+                    self.note(format!("{missing} any more; remove it from {}", choices::FILE));
+                }
+                found => tenants.push(found?),
+            }
         }
         for domain in &tenants {
             for role in [&member].into_iter().chain(for_octavia.as_ref().filter(|_| self.survey.has_octavia)) {
@@ -115,7 +120,10 @@ impl Run<'_> {
         // A new password would lock out the members of another site.
         let (exists, file) = (format!("the domain {} has a user {name} already", domain.name), path.display());
         if !path.exists() {
-            return Err(usage(format!("{exists}; choose another name with --user, or restore {file}")));
+            return Err(usage(format!(
+                "{exists}. If its members still run, restore {file} and the rest of their directory; for a second installation, \
+                 choose another name with --user"
+            )));
         }
         let credentials = Credentials::Password {
             user: User::Name { name: name.to_owned(), domain: DomainRef::Id(domain.id.clone().unwrap_or_default()) },
@@ -125,7 +133,8 @@ impl Run<'_> {
         let transport =
             HttpTransport::new(Limits::default(), self.setup.cloud_authorities.as_deref().map(str::as_bytes)).map_err(failed)?;
         let login = Session::new(&self.survey.auth_url, credentials, Arc::new(transport)).granted().await;
-        login.map_err(|error| Error::Refused(format!("{exists} ({id}), and its login with the password in {file} failed: {error}")))?;
+        let fix = format!("to restore it, run: openstack user set --enable --password-prompt {id}");
+        login.map_err(|error| Error::Refused(format!("{exists}, and its login with the password in {file} failed: {error}; {fix}")))?;
         Ok(user)
     }
 

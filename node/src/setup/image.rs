@@ -20,7 +20,7 @@ use sha2::{Digest as _, Sha512};
 use tokio::time::timeout;
 use tokio_util::io::ReaderStream;
 
-use super::{Run, failed, usage};
+use super::{Run, disk, failed, report::quoted, usage};
 use crate::Error;
 
 const CHUNK: usize = 1 << 20;
@@ -62,12 +62,7 @@ impl ImageSource {
         if let Some(key) = RESERVED.iter().find(|key| all.contains_key(**key)) {
             return Err(usage(format!("--image-property cannot set {key}")));
         }
-        let (head, size, sha512) = examine(path).map_err(|error| usage(format!("--image {text}: {error}")))?;
-        let format = match (head.starts_with(b"QFI\xfb"), head.get(510..512)) {
-            (true, _) => "qcow2",
-            (false, Some([0x55, 0xaa])) => "raw",
-            _ => return Err(usage(format!("--image {text} is neither qcow2 nor a disk with a partition table; unpack or convert it"))),
-        };
+        let (format, size, sha512) = examine(path).map_err(|error| usage(format!("--image {text}: {error}")))?;
         Ok(Self { ident: name, file: Some(ImageFile { path: path.to_owned(), format, size, sha512, properties: all }) })
     }
 }
@@ -79,18 +74,18 @@ fn version_in(name: &str) -> Option<&str> {
     words.into_iter().find(|word| word.strip_prefix("v1.").is_some_and(is_version))
 }
 
-/// Returns a file's first sector, size and SHA-512.
-fn examine(path: &Path) -> io::Result<(Vec<u8>, u64, String)> {
+/// Returns a file's format, size and SHA-512.
+fn examine(path: &Path) -> io::Result<(&'static str, u64, String)> {
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("not a regular file"));
     }
-    let (mut file, mut head, mut digest, mut size) = (File::open(path)?, Vec::new(), Sha512::new(), 0);
+    let mut file = File::open(path)?;
+    let (format, mut digest, mut size) = (disk::format_of(&file)?, Sha512::new(), 0);
     loop {
         let mut chunk = Vec::with_capacity(CHUNK);
         if file.by_ref().take(CHUNK as u64).read_to_end(&mut chunk)? == 0 {
-            return Ok((head, size, digest.finalize().iter().map(|byte| format!("{byte:02x}")).collect()));
+            return Ok((format, size, digest.finalize().iter().map(|byte| format!("{byte:02x}")).collect()));
         }
-        head.extend(chunk.iter().take(512 - head.len()));
         digest.update(&chunk);
         size += chunk.len() as u64;
     }
@@ -118,7 +113,8 @@ impl Run<'_> {
             (Some(file), Some("active"), Some(image)) if !file.is_in(image) => {
                 return Err(usage(format!("Glance has another image named {ident}; rename the file {}", file.path.display())));
             }
-            (_, Some("active"), Some(image)) => image.clone(),
+            (Some(file), Some("active"), Some(image)) => self.compare_properties(file, image).await.map(|()| image.clone())?,
+            (None, Some("active"), Some(image)) => image.clone(),
             (_, None, _) => return Err(usage(format!("--image: there is neither a file nor a public image {ident}"))),
             (_, Some(status), _) => {
                 return Err(Error::Refused(format!(
@@ -133,6 +129,15 @@ impl Run<'_> {
             self.note(format!("the image {ident} has no property kube_version, so the versions of upgrades are not checked"));
         }
         Ok(Some(image))
+    }
+
+    async fn compare_properties(&self, file: &ImageFile, image: &Image) -> Result<(), Error> {
+        let stored: Value = self.setup.session.get(Target::GLANCE, &format!("/images/{}", encoded(&image.id))).await.map_err(failed)?;
+        for (key, value) in file.properties.iter().filter(|(key, value)| stored[key] != **value) {
+            let command = format!("openstack image set --property {} {}", quoted(&format!("{key}={value}")), image.id);
+            self.note(format!("the image exists, and is left as it is; to give it the property {key}, run: {command}"));
+        }
+        Ok(())
     }
 
     /// An administrator also sees tenants' images, which must not be taken for the cloud's.

@@ -10,6 +10,7 @@
 //! Reading order: `choices`, `survey`, `identity`, `site`, `image`, `publish`.
 
 mod choices;
+mod disk;
 mod identity;
 mod image;
 mod publish;
@@ -18,7 +19,7 @@ mod site;
 mod survey;
 mod tls;
 
-use std::{cell::RefCell, path::PathBuf};
+use std::{cell::RefCell, net::IpAddr, path::PathBuf};
 
 use openstack_client::Session;
 
@@ -67,6 +68,7 @@ impl Setup {
         if choices != stored {
             run.remember(&choices).await?;
         }
+        run.note_weak_choices();
         run.write_site().await?;
         run.create_accounts().await?;
         let image = run.provide_image(choices.image.as_deref()).await?;
@@ -95,6 +97,16 @@ impl Run<'_> {
         let result = if self.is_plan { None } else { Some(work.await.map_err(failed)?) };
         self.report.borrow_mut().actions.push(action);
         Ok(result)
+    }
+
+    fn note_weak_choices(&self) {
+        let Decisions { members, api_url, .. } = &self.decisions;
+        if members.len() < 3 {
+            self.note("a group of fewer than three members stops serving when one of them stops, also during an upgrade".to_owned());
+        }
+        if api_url.name() == "localhost" || api_url.name().parse::<IpAddr>().is_ok_and(|address| address.is_loopback()) {
+            self.note(format!("no node can reach {api_url}, because that is a loopback address"));
+        }
     }
 
     fn note(&self, note: String) {

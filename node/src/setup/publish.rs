@@ -8,7 +8,7 @@ use jeroboam_client::api::MEMBERS;
 use openstack_client::{HttpTransport, Limits, Session, Target};
 use serde_json::{Value, json};
 
-use super::{Run, failed, identity::id_of, report::Waiting};
+use super::{Run, failed, identity::id_of, report::Waiting, site};
 use crate::{
     Error,
     import::service::{STATUS, Service, text},
@@ -28,8 +28,9 @@ impl Run<'_> {
             } else {
                 format!("add {url} to the catalog, unless that has another {SERVICE_TYPE} endpoint")
             };
-            let later = [template.as_ref().map(describe), Some(register)];
-            self.report.borrow_mut().waiting = Some(Waiting { reason: error.to_string(), actions: later.into_iter().flatten().collect() });
+            let actions = template.iter().map(describe).chain([register]).collect();
+            let installed_at = self.has(site::GROUP_CREATED).then(|| url.member_port());
+            self.report.borrow_mut().waiting = Some(Waiting { reason: error.to_string(), actions, installed_at });
             return Ok(());
         }
         if let Some(template) = template {
@@ -57,8 +58,10 @@ impl Run<'_> {
             return self.act(describe(template), create).await.map(drop);
         };
         let differs = |field: &&str| template[*field].as_str().is_some_and(|wanted| wanted != text(existing, field));
-        if let Some(field) = CHOSEN.into_iter().find(differs) {
-            self.note(format!("the template {} is left as it is, although its {field} is not {}", text(existing, "name"), template[field]));
+        for field in CHOSEN.into_iter().filter(differs) {
+            let found =
+                format!("the template {} is left as it is, although its {field} is not {}", text(existing, "name"), template[field]);
+            self.note(format!("{found}; `jeroboam template update` changes it"));
         }
         Ok(())
     }

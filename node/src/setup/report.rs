@@ -26,6 +26,15 @@ pub(crate) struct Report {
 pub(crate) struct Waiting {
     pub(super) reason: String,
     pub(super) actions: Vec<String>,
+    /// Their own port, if the Ansible role has installed them.
+    #[serde(skip)]
+    pub(super) installed_at: Option<u16>,
+}
+
+/// Returns a word of a shell command.
+pub(super) fn quoted(text: &str) -> String {
+    let is_plain = text.chars().all(|char| char.is_ascii_alphanumeric() || "=/._-".contains(char));
+    if is_plain { text.to_owned() } else { shlex::try_quote(text).unwrap_or_default().into_owned() }
 }
 
 fn list(heading: &str, items: &[String]) -> String {
@@ -44,12 +53,17 @@ impl Report {
     }
 
     pub(crate) fn result_text(&self, directory: &Path) -> String {
-        let (directory, count) = (directory.display(), self.actions.len());
+        let (directory, count) = (quoted(&directory.to_string_lossy()), self.actions.len());
         // A run that has changed something has shown its notes with the plan.
         let done = if count == 0 { list("Notes", &self.notes) + "Nothing was changed." } else { format!("Done: {count} of {count}.") };
         match &self.waiting {
+            Some(Waiting { reason, installed_at: Some(port), .. }) => format!(
+                "{done} The members do not respond at their URL: {}\nCheck that they run, and that a DNS name or a load balancer leads from \
+                 that URL to their port {port}. Then run `jeroboam setup --dir {directory}` again.\n",
+                printable(reason)
+            ),
             Some(Waiting { reason, .. }) => format!(
-                "{done} The members do not respond yet: {}\nInstall them, and then run `jeroboam setup --dir {directory}` again:\n\n    \
+                "{done} No member of this directory responds yet: {}\nInstall them, and then run `jeroboam setup --dir {directory}` again:\n\n    \
                  ansible-playbook -i {directory}/inventory.yml {PLAYBOOK} -e jeroboam_package=FILE\n",
                 printable(reason)
             ),

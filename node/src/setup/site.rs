@@ -21,6 +21,10 @@ pub(super) const API_CA: &str = "api-ca.pem";
 /// The same with its key. Only the setup needs it.
 const API_CA_KEY: &str = "pki/api-ca.key";
 const API_CERTIFICATE: &str = "etc/api.pem";
+/// Written after the CAs.
+const CONFIGURATION: &str = "etc/jeroboam.toml";
+/// Written by the Ansible role.
+pub(super) const GROUP_CREATED: &str = "group-created";
 /// As the default of `jeroboam pki member`.
 const PEER_VALID: Duration = Duration::from_secs(825 * 24 * 3600);
 
@@ -37,6 +41,15 @@ impl Run<'_> {
             private_file::replace(&path, &format!("{:#}\n", json!(choices))).map_err(Error::system(path.display().to_string()))
         };
         self.act(format!("write {}", path.display()), write).await.map(drop)
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.setup.directory.join(name).exists()
+    }
+
+    /// Whether members or nodes may rely on this directory's CAs and master key, so that no new ones may take their place.
+    fn may_be_in_use(&self) -> bool {
+        self.has(CONFIGURATION) || self.has(GROUP_CREATED)
     }
 
     /// Writes a file unless it exists.
@@ -71,7 +84,7 @@ impl Run<'_> {
             let content = || Ok(self.api_authority()?.into_iter().chain(for_nodes.cloned().or_else(first)).collect());
             self.write_new("etc/node-ca.pem", content).await?;
         }
-        self.write_new("etc/jeroboam.toml", || Ok(self.configuration(has_node_ca))).await?;
+        self.write_new(CONFIGURATION, || Ok(self.configuration(has_node_ca))).await?;
         let hosts: String = self.decisions.members.iter().map(|address| format!("    \"{address}\":\n")).collect();
         self.write_new("inventory.yml", || Ok(format!("---\njeroboam:\n  hosts:\n{hosts}"))).await?;
         self.write_new("kolla/jeroboam.cfg", || Ok(self.kolla_fragment())).await
@@ -79,6 +92,11 @@ impl Run<'_> {
 
     async fn write_peer_certificates(&self) -> Result<(), Error> {
         let pki = self.setup.directory.join("pki");
+        let missing = Vec::from_iter(certificates::CA_FILES.into_iter().filter(|name| !pki.join(name).exists()));
+        if self.may_be_in_use() && !missing.is_empty() {
+            self.note(format!("{} lacks {}; restore them from a backup before you add a member", pki.display(), missing.join(", ")));
+            return Ok(());
+        }
         if certificates::cluster_id(&pki)?.is_none() {
             let init = async { create_parent(&pki.join("ca")).and_then(|()| certificates::init(&pki)) };
             self.act(format!("create the peer CA and the master key in {}", pki.display()), init).await?;
@@ -94,12 +112,13 @@ impl Run<'_> {
     async fn write_api_certificate(&self) -> Result<bool, Error> {
         let (host, path) = (self.decisions.api_url.name(), |name| self.setup.directory.join(name));
         let Some(given) = &self.setup.tls else {
-            // The operator has given a certificate.
-            if !path(API_CA_KEY).exists() && (path(API_CERTIFICATE).exists() || path(API_CA).exists()) {
-                let missing = format!("{} is missing; give --tls-certificate and --tls-key again", path(API_CERTIFICATE).display());
-                return if path(API_CERTIFICATE).exists() { Ok(path(API_CA).exists()) } else { Err(usage(missing)) };
+            // The operator has given a certificate, or the CA's key is lost.
+            if !self.has(API_CA_KEY) && (self.has(API_CERTIFICATE) || self.has(API_CA) || self.may_be_in_use()) {
+                let [certificate, key] = [API_CERTIFICATE, API_CA_KEY].map(|name| path(name).display().to_string());
+                let missing = format!("there is neither {certificate} nor {key}; restore one, or give --tls-certificate and --tls-key");
+                return if self.has(API_CERTIFICATE) { Ok(self.has(API_CA)) } else { Err(usage(missing)) };
             }
-            if !path(API_CA_KEY).exists() {
+            if !self.has(API_CA_KEY) {
                 self.note(format!("the API's certificate is from a new CA, so tenants need {}", path(API_CA).display()));
             }
             self.write_new(API_CA_KEY, || tls::new_authority(host)).await?;

@@ -67,6 +67,9 @@ impl Run<'_> {
     pub(super) async fn design_template(&self, choices: &Choices, image: &Image) -> Result<Value, Error> {
         let (session, survey) = (&self.setup.session, &self.survey);
         let flavor = flavor(session, choices.flavor.as_deref(), image).await?;
+        if flavor.vcpus < 2 || flavor.ram < 2048 {
+            self.note(format!("the flavor {} is smaller than a master should be: 2 CPUs and 2 GiB of memory", flavor.name));
+        }
         let mut template = json!({
             "name": image.name.as_ref().unwrap_or(&image.id), "public": true, "coe": "kubernetes", "driver": drivers_openstack::NAME,
             "image_id": image.id, "flavor_id": flavor.name, "master_flavor_id": flavor.name,

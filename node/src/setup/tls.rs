@@ -1,12 +1,13 @@
 //! The certificate of the members' REST API.
 
-use std::{path::Path, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use certificates::{CertificateAuthority, Request};
 use raft::platform::{OsWallClock, WallClock as _};
 use rustls::{
-    client::verify_server_name,
-    pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject as _},
+    RootCertStore,
+    client::{WebPkiServerVerifier, danger::ServerCertVerifier as _, verify_server_name},
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject as _},
     server::ParsedCertificate,
     sign::CertifiedKey,
 };
@@ -14,7 +15,7 @@ use rustls::{
 use super::usage;
 use crate::{
     Error,
-    certificates::{read_certificates, read_key},
+    certificates::{Validity, read_certificates, read_key},
 };
 
 /// The most that Apple's clients accept.
@@ -31,18 +32,28 @@ pub(crate) struct TlsFiles {
 
 impl TlsFiles {
     pub(crate) fn read(chain: &Path, key: &Path, authority: Option<&Path>) -> Result<Self, Error> {
-        let read =
-            || Ok(Self { chain: read_certificates(chain)?, key: read_key(key)?, authority: authority.map(read_certificates).transpose()? });
+        let read = || {
+            let certificates = read_certificates(chain)?;
+            Validity::of_file(chain, &certificates)?.require_current(chain)?;
+            Ok(Self { chain: certificates, key: read_key(key)?, authority: authority.map(read_certificates).transpose()? })
+        };
         read().map_err(|error: Error| usage(error))
     }
 
-    /// Checks that the key is the certificate's, and that the certificate is for this host.
+    /// Checks that the key is the certificate's, and that the certificate is for this host and from the given CA.
     pub(super) fn check(&self, host: &str) -> Result<(), Error> {
+        let parse = |pem: &str| Vec::from_iter(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten());
         let check = || -> Result<(), Box<dyn std::error::Error>> {
-            let chain = Vec::from_iter(CertificateDer::pem_slice_iter(self.chain.as_bytes()).flatten());
-            let provider = rustls::crypto::aws_lc_rs::default_provider();
-            let certified = CertifiedKey::from_der(chain, PrivateKeyDer::from_pem_slice(self.key.as_bytes())?, &provider)?;
-            Ok(verify_server_name(&ParsedCertificate::try_from(certified.end_entity_cert()?)?, &ServerName::try_from(host)?)?)
+            let (provider, name) = (rustls::crypto::aws_lc_rs::default_provider(), ServerName::try_from(host)?);
+            let certified = CertifiedKey::from_der(parse(&self.chain), PrivateKeyDer::from_pem_slice(self.key.as_bytes())?, &provider)?;
+            let (own, intermediates) = certified.cert.split_first().ok_or("there is no certificate")?;
+            verify_server_name(&ParsedCertificate::try_from(own)?, &name)?;
+            let Some(authority) = &self.authority else { return Ok(()) };
+            let mut roots = RootCertStore::empty();
+            roots.add_parsable_certificates(parse(authority));
+            let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::new(provider)).build()?;
+            let verified = verifier.verify_server_cert(own, intermediates, &name, &[], UnixTime::now());
+            Ok(verified.map(drop).map_err(|error| format!("a client that trusts --tls-ca would report: {error}"))?)
         };
         check().map_err(|error| usage(format!("--tls-certificate and --tls-key do not serve {host}: {error}")))
     }

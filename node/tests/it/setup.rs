@@ -6,6 +6,7 @@ use std::{
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::{Command, Output, Stdio},
+    time::Duration,
 };
 
 use serde_json::{Value, json};
@@ -39,7 +40,7 @@ impl Site {
                 cloud.resources.add("roles", json!({"name": name}));
             }
         });
-        fs::write(directory.path().join(format!("{IMAGE}.qcow2")), b"QFI\xfb and so on").unwrap();
+        fs::write(directory.path().join(format!("{IMAGE}.qcow2")), qcow2("some")).unwrap();
         Self { backend, member: Member::new(directory.path()), directory }
     }
 
@@ -106,6 +107,11 @@ impl Site {
     }
 }
 
+/// An image without clusters.
+fn qcow2(tail: &str) -> Vec<u8> {
+    [&b"QFI\xfb"[..], &[0; 19], &[16], &[0; 80], tail.as_bytes()].concat()
+}
+
 fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = fs::read_dir(directory).into_iter().flatten().map(|entry| entry.unwrap().path());
     paths.flat_map(|path| fs::read(&path).map_or_else(|_| files(&path), |content| [(path.clone(), content)].into())).collect()
@@ -132,6 +138,9 @@ fn two_runs_lead_to_a_template_and_a_third_changes_nothing() {
     }
     assert_eq!(fs::metadata(site.path("site")).unwrap().permissions().mode() & 0o777, 0o700);
     assert!(done.1.values().all(|content| !String::from_utf8_lossy(content).contains(PASSWORD)));
+    for public in ["site/api-ca.pem", "site/etc/node-ca.pem"] {
+        assert!(!fs::read_to_string(site.path(public)).unwrap().contains("KEY-----"), "{public}");
+    }
 }
 
 #[test]
@@ -179,6 +188,34 @@ fn a_run_completes_any_other() {
 }
 
 #[test]
+fn a_lost_key_is_reported_and_never_replaced() {
+    let site = Site::new();
+    site.run(&site.first_options());
+    for name in ["secrets.key", "ca.key", "cluster.id", "ca.pem"] {
+        fs::remove_file(site.path(&format!("site/pki/{name}"))).unwrap();
+        let (before, output) = (site.state(), site.run_as("admin", ""));
+        assert!(String::from_utf8_lossy(&output.stdout).contains(name) && site.state() == before, "{output:?}");
+    }
+    for name in ["etc/api.pem", "api-ca.pem", "pki/api-ca.key"] {
+        fs::remove_file(site.path(&format!("site/{name}"))).unwrap();
+    }
+    assert!(complaint(&site.run_as("admin", "")).contains("restore one"));
+}
+
+#[test]
+fn a_later_run_names_the_options_that_it_does_not_apply() {
+    let site = Site::new();
+    site.backend.cloud(|cloud| cloud.resources.add("domains", json!({"name": "former"})));
+    site.run(&format!("{} --domain former", site.first_options()));
+    site.backend.cloud(|cloud| cloud.resources.all("domains").retain(|domain| domain["name"] != "former"));
+    let notes = site.run(&format!("{} --image-property keepalived=true --flavor tiny", site.first_options()))["notes"].to_string();
+    for part in ["no domain former any more", "--property keepalived=true", "tiny is smaller", "fewer than three members", "loopback"] {
+        assert!(notes.contains(part), "{part}: {notes}");
+    }
+    assert!(!notes.contains("os_distro"), "{notes}");
+}
+
+#[test]
 fn a_refusal_changes_nothing() {
     let site = Site::new();
     let refuses = |user: &str, options: &str, reason: &str| {
@@ -187,6 +224,7 @@ fn a_refusal_changes_nothing() {
         assert_eq!(site.state(), before, "{options}");
     };
     fs::write(site.path("packed.qcow2"), b"\xfd7zXZ").unwrap();
+    fs::write(site.path("cut.qcow2"), &qcow2("")[..40]).unwrap();
     let (first, bare) = (site.first_options(), "--members 127.0.0.1 --api-url https://127.0.0.1:1024");
     refuses("demo", &first, "needs the role admin");
     for (options, reason) in [
@@ -197,6 +235,7 @@ fn a_refusal_changes_nothing() {
         (&format!("{bare} --user Default"), "has tenants"),
         (&format!("{bare} --domain nowhere"), "no domain nowhere"),
         (&format!("{bare} --image packed.qcow2"), "neither qcow2"),
+        (&format!("{bare} --image cut.qcow2"), "truncated"),
         (&format!("{bare} --image missing"), "neither a file nor a public image"),
         (&format!("{first} --image-property name=x"), "cannot set name"),
         (&format!("{first} --flavor huge"), "no public flavor huge"),
@@ -205,8 +244,13 @@ fn a_refusal_changes_nothing() {
         refuses("admin", options, reason);
     }
     site.run(&first);
+    let old = certificates::CertificateAuthority::new("old", 86_400_000).unwrap();
+    let request =
+        certificates::Request { name: "api".into(), names: vec!["127.0.0.1".into()], now_ms: 86_400_000, valid: Duration::from_secs(60) };
+    let expired = old.issue_server(&request).unwrap();
+    fs::write(site.path("expired.pem"), expired.certificate_pem + expired.key.pem()).unwrap();
     let own = "--tls-certificate site/etc/api.pem --tls-key site/etc/api.pem";
-    fs::write(site.path(&format!("{IMAGE}.qcow2")), b"QFI\xfb, but another").unwrap();
+    fs::write(site.path(&format!("{IMAGE}.qcow2")), qcow2("another")).unwrap();
     for (options, reason) in [
         ("--api-url https://127.0.0.2", "another --api-url"),
         ("--members 127.0.0.2", "other --members"),
@@ -217,10 +261,12 @@ fn a_refusal_changes_nothing() {
             "do not serve 127.0.0.2",
         ),
         ("--tls-certificate site/etc/api.pem --tls-key site/pki/ca.key", "do not serve 127.0.0.1"),
+        (&format!("{bare} --dir new --user new {own} --tls-ca site/pki/ca.pem"), "a client that trusts --tls-ca"),
+        ("--tls-certificate expired.pem --tls-key expired.pem", "expired at 1970"),
     ] {
         refuses("admin", options, reason);
     }
-    site.run(&format!("{bare} --dir own --user own {own} --tls-ca site/api-ca.pem"));
+    site.run(&format!("{bare} --dir own --user own {own} --tls-ca site/pki/api-ca.key"));
     assert_eq!(fs::read(site.path("own/etc/node-ca.pem")).unwrap(), fs::read(site.path("site/api-ca.pem")).unwrap());
     fs::write(site.path("site/etc/service.password"), "wrong").unwrap();
     refuses("admin", "", "its login with the password in site/etc/service.password failed");

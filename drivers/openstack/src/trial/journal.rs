@@ -10,6 +10,9 @@ use infrastructure::{Entry, Ledger};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+/// The error of a trial whose journal is locked.
+pub const BUSY: &str = "another trial is running on this host";
+
 /// One line of the file. The last complete one counts.
 #[derive(Serialize, Deserialize)]
 struct Line {
@@ -28,7 +31,7 @@ pub(super) struct Journal {
 impl Journal {
     pub(super) fn open(path: &Path) -> Result<Self, String> {
         let file = File::options().read(true).append(true).create(true).open(path).map_err(|error| failure(path, &error))?;
-        file.try_lock().map_err(|_| "another trial is running on this host".to_owned())?;
+        file.try_lock().map_err(|_| BUSY.to_owned())?;
         Ok(Self { path: path.to_owned(), file })
     }
 

@@ -23,7 +23,10 @@ use openstack_client::{Session, nova};
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
-pub use self::probes::{Cause, Probe, Purpose};
+pub use self::{
+    journal::BUSY,
+    probes::{Cause, Probe, Purpose},
+};
 use self::{journal::Journal, server::Server};
 use crate::{Settings, networks, resolve, user_data};
 
