@@ -177,6 +177,7 @@ def second_run() -> None:
     assert files == {path: path.read_bytes() for path in (HOME / "site").rglob("*") if path.is_file()}
     password = admin.api.config.get_auth_args()["password"].encode()
     assert not [path for path, content in files.items() if password in content]
+    assert b"PRIVATE KEY" not in files[HOME / "site/api-ca.pem"] + files[HOME / "site/etc/node-ca.pem"]
 
 
 def whole_cloud() -> None:
@@ -218,23 +219,29 @@ def faults() -> None:
 
 
 def membership() -> None:
-    """The role adds a member, replaces one whose disk is lost, and replaces a dead host."""
+    """The role adds a member at the second attempt, replaces one whose disk is lost, and replaces a dead host."""
     inventory, name = HOME / "site/inventory.yml", package()
     three = inventory.read_text()
     inventory.write_text(f'{three}    "{HOSTS[3]}":\n')
+    rule = "OUTPUT -p tcp --dport 9512 -j REJECT"
+    on_host(HOSTS[3], f"iptables -I {rule}")
+    assert "cannot be reached" in play("site", name, status=2, jeroboam_wait_seconds=60)
+    # As an interrupted run leaves it.
+    on_host(HOSTS[3], f"iptables -D {rule}; touch /run/jeroboam-first-start")
     play("site", name)
-    assert voters() == dict(enumerate(HOSTS, 1))
+    on_host(HOSTS[3], "! test -e /run/jeroboam-first-start")
+    assert voters() == {1: HOSTS[0], 2: HOSTS[1], 3: HOSTS[2], 5: HOSTS[3]} and len(group()["members"]) == 4
 
     wipe(HOSTS[0])
     assert '"jeroboam_remove\\": [1]' in play("site", name, status=2)
     play("site", name, jeroboam_remove=[1])
-    assert voters() == {2: HOSTS[1], 3: HOSTS[2], 4: HOSTS[3], 5: HOSTS[0]}
-    assert "is on a host of the inventory" in play("site", name, status=2, jeroboam_remove=[4])
+    assert voters() == {2: HOSTS[1], 3: HOSTS[2], 5: HOSTS[3], 6: HOSTS[0]}
+    assert "is on a host of the inventory" in play("site", name, status=2, jeroboam_remove=[5])
 
     wipe(HOSTS[3])
     inventory.write_text(three)
-    play("site", name, jeroboam_remove=[4])
-    assert voters() == {2: HOSTS[1], 3: HOSTS[2], 5: HOSTS[0]}
+    play("site", name, jeroboam_remove=[5])
+    assert voters() == {2: HOSTS[1], 3: HOSTS[2], 6: HOSTS[0]}
 
 
 def broken_change() -> None:
@@ -251,9 +258,19 @@ def broken_change() -> None:
     play("site", name)
     assert len(voters()) == 3
 
+    shell(f"jeroboam setup --dir other --user other-site --members {HOSTS[0]} --api-url https://{HOSTS[0]}:9511/v1")
+    assert "a group with another CA" in play("other", name, status=2)
+    on_host(HOSTS[2], "systemctl stop jeroboam")
+    config.write_text(good + "# A change\n")
+    assert "--limit for its host" in play("site", name, status=2, jeroboam_wait_seconds=4)
+
     for address in HOSTS[:3]:
         wipe(address)
     assert "a group may exist" in play("site", name, status=2)
+    (HOME / "site/group-created").unlink()
+    inventory = HOME / "site/inventory.yml"
+    inventory.write_text(inventory.read_text() + '    "no-such-host":\n')
+    assert "All hosts of the inventory must respond" in play("site", name, status=2)
 
 
 @contextmanager

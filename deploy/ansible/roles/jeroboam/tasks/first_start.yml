@@ -1,16 +1,6 @@
 ---
-- name: Look for data on the other hosts
-  ansible.builtin.stat:
-    path: "{{ jeroboam_identity }}"
-  delegate_to: "{{ item }}"
-  loop: "{{ groups[jeroboam_group] | difference([inventory_hostname]) }}"
-  ignore_unreachable: true
-  register: jeroboam_others
-
-- name: Decide whether the group exists
-  ansible.builtin.set_fact:
-    jeroboam_peers: >-
-      {{ jeroboam_others.results | selectattr('stat', 'defined') | selectattr('stat.exists') | map(attribute='item') | list }}
+- name: Find the other members
+  ansible.builtin.import_tasks: find_peers.yml
 
 - name: Prepare to join the group
   ansible.builtin.include_tasks: invite.yml
@@ -25,8 +15,8 @@
           - jeroboam_others.results | rejectattr('stat', 'defined') | list | length == 0
           - jeroboam_created is not exists
         fail_msg: >-
-          No host that responds has data, but a group may exist. If all hosts respond and {{ jeroboam_created }} exists,
-          restore a backup, or delete that file to start again with an empty group.
+          No host that responds has data, but a group may exist. All hosts of the inventory must respond.
+          If they do and {{ jeroboam_created }} exists, restore a backup, or delete that file to start again with an empty group.
         quiet: true
 
     - name: Take the first member's certificate
@@ -67,12 +57,5 @@
     - name: Start the service
       ansible.builtin.import_tasks: restart.yml
   always:
-    - name: Delete the drop-in and its variable
-      ansible.builtin.file:
-        path: "{{ item }}"
-        state: absent
-      loop: ["{{ jeroboam_first_start_variables }}", "{{ jeroboam_first_start }}"]
-
-    - name: Reload systemd
-      ansible.builtin.systemd:
-        daemon_reload: true
+    - name: Delete the drop-in
+      ansible.builtin.import_tasks: delete_drop_in.yml

@@ -28,6 +28,17 @@
   failed_when: false
   register: jeroboam_last_digest
 
+- name: Read the invitation of an earlier run
+  ansible.builtin.slurp:
+    src: "{{ jeroboam_invited }}"
+  failed_when: false
+  register: jeroboam_last_invitation
+
+- name: Look for an unfinished join
+  ansible.builtin.stat:
+    path: "{{ jeroboam_identity | dirname }}/JOINING"
+  register: jeroboam_joining
+
 - name: Ask the member
   ansible.builtin.command: "{{ jeroboam_cli }} status --json"
   check_mode: false
@@ -55,3 +66,9 @@
     that: jeroboam_is_member or jeroboam_site_path ~ '/etc/jeroboam.toml' in jeroboam_files
     fail_msg: "{{ jeroboam_site_path }}/etc/jeroboam.toml is missing; run `jeroboam setup`, or set jeroboam_site"
     quiet: true
+
+- name: Check that a member is this site's
+  ansible.builtin.include_tasks: check_site.yml
+  vars:
+    jeroboam_checked: "{{ inventory_hostname }}"
+  when: jeroboam_is_member and not (jeroboam_last_invitation.content is defined and jeroboam_joining.stat.exists)

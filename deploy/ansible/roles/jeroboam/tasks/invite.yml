@@ -1,30 +1,11 @@
 ---
-- name: Ask the other members
-  ansible.builtin.command: "{{ jeroboam_cli }} status --json"
-  delegate_to: "{{ item }}"
-  loop: "{{ jeroboam_peers }}"
-  changed_when: false
-  failed_when: false
-  register: jeroboam_answers
-
-- name: Choose one that can write
-  ansible.builtin.set_fact:
-    jeroboam_sponsors: "{{ jeroboam_answers.results | selectattr('rc', 'eq', 0) | rejectattr('stdout', 'search', pattern) | list }}"
-  vars:
-    pattern: '"health":"cannot write"'
-
-- name: Check that the group has a quorum
-  ansible.builtin.assert:
-    that: jeroboam_sponsors | length > 0
-    fail_msg: None of {{ jeroboam_peers | join(', ') }} can write, so no member can join; start them, or recover the group.
-    quiet: true
+- name: Find a member that can write
+  ansible.builtin.import_tasks: find_sponsor.yml
 
 - name: Find the former member of this host
   ansible.builtin.set_fact:
-    jeroboam_sponsor: "{{ jeroboam_sponsors[0].item }}"
-    jeroboam_group_id: "{{ (jeroboam_sponsors[0].stdout | from_json).cluster }}"
     jeroboam_former: >-
-      {{ (jeroboam_sponsors[0].stdout | from_json).members
+      {{ jeroboam_view.members
       | selectattr('peer_address', 'match', (jeroboam_host | regex_escape) ~ ':[0-9]+$') | map(attribute='number') | list }}
 
 # The data may only be unmounted.
@@ -56,9 +37,16 @@
     jeroboam_entry: JEROBOAM__CLUSTER__TOKEN={{ (jeroboam_invitation.stdout | from_json).token }}
   no_log: true
 
+- name: Record the invitation, in case this run fails
+  ansible.builtin.copy:
+    content: "{{ jeroboam_number }}"
+    dest: "{{ jeroboam_invited }}"
+    mode: "0600"
+
 - name: Issue the certificate for that number
   ansible.builtin.command:
-    argv: [jeroboam, pki, member, "{{ jeroboam_number }}", --dir, "{{ jeroboam_site_path }}/pki", --cluster, "{{ jeroboam_group_id }}"]
+    argv:
+      [jeroboam, pki, member, "{{ jeroboam_number }}", --dir, "{{ jeroboam_site_path }}/pki", --cluster, "{{ jeroboam_view.cluster }}"]
     creates: "{{ jeroboam_certificates }}"
   delegate_to: localhost
   become: false

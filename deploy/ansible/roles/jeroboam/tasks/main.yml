@@ -11,6 +11,13 @@
 - name: Change the host
   when: not ansible_check_mode
   block:
+    - name: Clean up after an interrupted first start
+      ansible.builtin.import_tasks: delete_drop_in.yml
+
+    - name: Clean up after a failed join
+      ansible.builtin.include_tasks: withdraw.yml
+      when: jeroboam_last_invitation.content is defined and (jeroboam_joining.stat.exists or not jeroboam_is_member)
+
     - name: Wait for a healthy group before a running member is touched
       ansible.builtin.import_tasks: await_group.yml
       when: jeroboam_is_running and jeroboam_is_outdated

@@ -17,10 +17,20 @@
 
 # It does not wait for a quorum, which may need the hosts after this one.
 - name: Start a stopped member, and start it at boot
-  ansible.builtin.systemd:
-    name: jeroboam
-    state: started
-    enabled: true
+  block:
+    - name: Start and enable the service
+      ansible.builtin.systemd:
+        name: jeroboam
+        state: started
+        enabled: true
+  rescue:
+    - name: Show the cause
+      ansible.builtin.import_tasks: show_log.yml
+
+- name: Forget the invitation
+  ansible.builtin.file:
+    path: "{{ jeroboam_invited }}"
+    state: absent
 
 - name: Record the digest of this start
   ansible.builtin.copy:

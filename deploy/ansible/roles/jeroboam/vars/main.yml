@@ -13,3 +13,5 @@ jeroboam_applied: /etc/jeroboam/.applied
 jeroboam_created: "{{ jeroboam_site_path }}/group-created"
 jeroboam_first_start: /run/systemd/system/jeroboam.service.d/first-start.conf
 jeroboam_first_start_variables: /run/jeroboam-first-start
+# Holds the number of the invitation until the member has joined.
+jeroboam_invited: /etc/jeroboam/.invited
