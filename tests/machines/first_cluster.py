@@ -226,8 +226,8 @@ def membership() -> None:
     rule = "OUTPUT -p tcp --dport 9512 -j REJECT"
     on_host(HOSTS[3], f"iptables -I {rule}")
     assert "cannot be reached" in play("site", name, status=2, jeroboam_wait_seconds=60)
-    # As an interrupted run leaves it.
-    on_host(HOSTS[3], f"iptables -D {rule}; touch /run/jeroboam-first-start")
+    # The process has the token until it ends. The file is as an interrupted run leaves it.
+    on_host(HOSTS[3], f"systemctl stop jeroboam; iptables -D {rule}; touch /run/jeroboam-first-start")
     play("site", name)
     on_host(HOSTS[3], "! test -e /run/jeroboam-first-start")
     assert voters() == {1: HOSTS[0], 2: HOSTS[1], 3: HOSTS[2], 5: HOSTS[3]} and len(group()["members"]) == 4
