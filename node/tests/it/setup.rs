@@ -202,6 +202,23 @@ fn a_lost_key_is_reported_and_never_replaced() {
     assert!(complaint(&site.run_as("admin", "")).contains("restore one"));
 }
 
+/// Follows the manual's steps for a lost directory.
+#[test]
+fn a_member_s_files_replace_a_lost_directory() {
+    let site = Site::new();
+    site.run(&site.first_options());
+    let (accounts, etc) = (site.state().0, files(&site.path("site/etc")));
+    fs::rename(site.path("site"), site.path("lost")).unwrap();
+    assert!(complaint(&site.run_as("admin", &site.first_options())).contains("If its members still run, restore"));
+    fs::create_dir(site.path("site")).and_then(|()| fs::rename(site.path("lost/etc"), site.path("site/etc"))).unwrap();
+    assert!(complaint(&site.run_as("admin", &site.first_options())).contains("write {} into it"));
+    fs::write(site.path("site/setup.json"), "{}").unwrap();
+    fs::copy(site.path("site/etc/node-ca.pem"), site.path("site/api-ca.pem")).unwrap();
+    site.run(&site.first_options());
+    assert!(site.path("site/inventory.yml").exists() && !site.path("site/pki").exists());
+    assert_eq!((site.state().0, files(&site.path("site/etc"))), (accounts, etc));
+}
+
 #[test]
 fn a_later_run_names_the_options_that_it_does_not_apply() {
     let site = Site::new();
