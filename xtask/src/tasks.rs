@@ -104,7 +104,7 @@ const TASKS: &[Task] = &[
         needs: &[], run: |_| virtual_machine::run() },
     Task { usage: "test-kubeadm", duration: "4 min", summary: "a Kubernetes cluster boots with kubeadm on the test cloud, and serves a Deployment",
         needs: &[Compilers], run: |_| integrations::kubeadm() },
-    Task { usage: "test-setup [STEP…]", duration: "12 min", summary: "the tutorial, the Ansible role and doctor's trial on the test cloud; steps use a running one",
+    Task { usage: "test-setup [STEP…]", duration: "25 min", summary: "the tutorial, the Ansible role and doctor's trial on the test cloud; steps use a running one",
         needs: &[Compilers, DPKG], run: integrations::setup },
     Task { usage: "test-openstack [OPTION…]", duration: "3 h", summary: "drivers and members on a real OpenStack; then clusters on the test cloud",
         needs: &[Compilers, TOOLS], run: integrations::openstack },

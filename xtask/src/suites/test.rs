@@ -235,5 +235,7 @@ pub(crate) fn planted(bugs: &[&str]) -> Result<()> {
         "--message-format=json-render-diagnostics",
     ];
     files::write(&messages, cargo::dev(&build)?.args(cargo::WITH_FAULTS).read_verbosely()?)?;
-    cmd!("{planted} {messages} {bugs...}").run()
+    let result = cmd!("{planted} {messages} {bugs...}").run();
+    // That build has replaced the member, which later steps run.
+    result.and(cargo::build(&["jeroboam"]))
 }
