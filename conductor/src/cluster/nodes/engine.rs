@@ -143,7 +143,9 @@ impl NodeChange<'_> {
                 Err(held @ Error::Refused(_)) => return Err(held),
                 Err(unknown) => Err(unknown),
             };
-            let (reason, patience) = match drained.unwrap_or_else(|error| Drain::Waiting(unavailable(&error))) {
+            let drained = drained.unwrap_or_else(|error| Drain::Waiting(unavailable(&error)));
+            let has_volumes = matches!(drained, Drain::Detaching(_));
+            let (reason, patience) = match drained {
                 Drain::Done => return Ok(()),
                 Drain::Waiting(reason) => {
                     self.wait(&wait, &reason).await?;
@@ -155,7 +157,9 @@ impl NodeChange<'_> {
             // The nodes are empty, so the end of this wait is no failure.
             let is_patient = emptied.get_or_insert_with(Instant::now).elapsed() < patience;
             let Some(pause) = wait.next_pause(self.shared, self.mark.operation, &reason).await.ok().filter(|_| is_patient) else {
-                tracing::info!(cluster = %self.desired.id, reason, "ending a drain, because its nodes are empty and the time is up");
+                if has_volumes {
+                    tracing::warn!(cluster = %self.desired.id, reason, "ending a drain although a volume has not detached");
+                }
                 return Ok(());
             };
             self.pacer.report(&reason).await;
