@@ -22,7 +22,7 @@ pub(super) async fn projects(session: &Session, token: &Token, own: &Credentials
     let cure = format!("give it the role in every tenant's project: openstack role add --user {user} --domain DOMAIN --inherited member");
     let mut projects = match keystone::own_projects(session).await {
         Ok(projects) => projects,
-        Err(error) => return Finding::fail(NAME, error, cure),
+        Err(error) => return Finding::fail(NAME, error, "check that Keystone responds, and that its policy lets a user list its projects"),
     };
     let count = projects.len();
     projects.retain(|id| token.project.as_ref().is_none_or(|own| own.id != *id));
@@ -33,15 +33,18 @@ pub(super) async fn projects(session: &Session, token: &Token, own: &Credentials
         let scoped = session.with_credentials(own.in_project(id)?);
         match scoped.granted().await {
             Ok(granted) => shortage(&Vec::from_iter(granted.token.roles.iter().map(|role| role.name.as_str())))
-                .map(|is_certain| (format!("{user} lacks the role member in the project {id}"), is_certain)),
-            Err(error) => Some((format!("{user} failed to log in to the project {id}: {error}"), false)),
+                .map(|is_certain| (format!("{user} lacks the role member in the project {id}"), cure.as_str(), is_certain)),
+            Err(error) => {
+                let cure = "check that Keystone responds, and that the project and its domain are enabled";
+                Some((format!("{user} failed to log in to the project {id}: {error}"), cure, false))
+            }
         }
     };
     let sample = join_all(projects.iter().step_by(projects.len().div_ceil(SAMPLE)).map(inspect)).await;
     match sample.iter().flatten().next() {
         None => Finding::good(NAME, format!("{user} has a role in {count} projects")),
-        Some((found, _)) if sample.iter().all(|project| matches!(project, Some((_, true)))) => Finding::fail(NAME, found, cure),
-        Some((found, _)) => Finding::note(NAME, found, cure),
+        Some((found, cure, _)) if sample.iter().all(|project| matches!(project, Some((.., true)))) => Finding::fail(NAME, found, *cure),
+        Some((found, cure, _)) => Finding::note(NAME, found, *cure),
     }
 }
 

@@ -290,6 +290,16 @@ fn a_refusal_changes_nothing() {
 }
 
 #[test]
+fn a_failed_login_to_a_project_is_no_missing_role() {
+    let mut site = Site::new();
+    site.run(&site.first_options());
+    site.start();
+    let findings: Vec<Value> = serde_json::from_slice(&site.member.ask(&["doctor", "--json"]).stdout).unwrap();
+    let login = findings.iter().find(|finding| finding["found"].as_str().unwrap().contains("failed to log in to the project")).unwrap();
+    assert!(login["cure"].as_str().unwrap().contains("are enabled"), "{login}");
+}
+
+#[test]
 fn a_trial_names_each_failure_and_leaves_nothing() {
     let mut site = Site::new();
     site.run(&site.first_options());

@@ -176,7 +176,7 @@ impl Cloud {
                 Some(_) => forbidden("identity:validate_token"),
                 None => Keystone.not_found("The token"),
             },
-            ("GET", ["auth", "projects"]) => looked(json!({"projects": [{"id": caller["project"]["id"], "enabled": true}]})),
+            ("GET", ["auth", "projects"]) => looked(json!({"projects": self.projects_of(caller)})),
             (_, ["OS-TRUST", ..]) if !credential.is_null() && (credential["restricted"] == true || self.identity.forbids_trusts) => {
                 forbidden("identity:create_trust")
             }
@@ -185,6 +185,15 @@ impl Cloud {
             }
             _ => return None,
         })
+    }
+
+    /// An inherited role lists every project, although a user can only log in to its own.
+    fn projects_of(&self, caller: &Value) -> Vec<Value> {
+        let user = format!("/users/{}/", text(&caller["user"], "id"));
+        let mut assignments = self.resources.list("assignments").iter().filter_map(Value::as_str);
+        let inherits = assignments.any(|path| path.starts_with("OS-INHERIT") && path.contains(&user));
+        let projects = if inherits { self.resources.list("projects") } else { std::slice::from_ref(&caller["project"]) };
+        projects.iter().map(|project| json!({"id": project["id"], "enabled": true})).collect()
     }
 
     fn assignment(&mut self, request: &CloudRequest, project: Option<&str>, user: &str, role: &str) -> Option<Reply> {
