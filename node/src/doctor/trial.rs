@@ -1,7 +1,7 @@
 //! `--trial`: boots one server, and explains each URL that it does not reach.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use drivers_openstack::trial::{BUSY, Cause, Failure, Outcome, Probe, Purpose, Trial};
+use drivers_openstack::trial::{Cause, Failure, Outcome, Probe, Purpose, Refusal, Trial};
 use model::template::TemplateSpec;
 use prost::Message as _;
 use raft::platform::{OsRandom, OsWallClock, RandomSource as _, WallClock as _};
@@ -40,7 +40,10 @@ async fn attempt(config: &Config, template: Option<&str>) -> Result<Vec<Finding>
     let journal = config.member.data_dir.join(JOURNAL);
     let trial =
         Trial { settings, session: &session, template: &template, id: OsRandom.uuid(), journal: &journal, now_ms: || OsWallClock.now_ms() };
-    let refused = |error: String| if error == BUSY { Finding::fail(CHECK, error, "wait for its end") } else { unprepared(error) };
+    let refused = |refusal| match refusal {
+        Refusal::Busy => Finding::fail(CHECK, "another trial is running on this host", "wait for its end"),
+        Refusal::Unprepared(error) => unprepared(error),
+    };
     let Outcome { probes, deletion } = Box::pin(trial.run(stop)).await.map_err(refused)?;
     let mut findings = probes.map_or_else(|failure| vec![explain(failure)], |probes| probes.iter().map(judge).collect());
     findings.push(deletion.map_or_else(

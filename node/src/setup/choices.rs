@@ -13,6 +13,8 @@ use super::usage;
 use crate::Error;
 
 pub(super) const FILE: &str = "setup.json";
+/// The members' configuration, which is written after the CAs.
+pub(super) const CONFIGURATION: &str = "etc/jeroboam.toml";
 pub(super) const PEER_PORT: u16 = 9512;
 pub(super) const AUTOSCALER_PORT: u16 = 9514;
 const API_PORT: u16 = 9511;
@@ -112,7 +114,7 @@ impl Choices {
         // A killed run may have left the temporary file of this one.
         let is_foreign = |entry: std::fs::DirEntry| !entry.file_name().to_string_lossy().starts_with(".tmp");
         if std::fs::read_dir(directory).into_iter().flatten().flatten().any(is_foreign) {
-            let fix = if directory.join("etc/jeroboam.toml").exists() {
+            let fix = if directory.join(CONFIGURATION).exists() {
                 "restore it, or write {} into it and repeat the first run's options"
             } else {
                 "name a new directory with --dir"
@@ -135,11 +137,11 @@ impl Choices {
             ),
             (
                 differs(self.api_url.as_ref(), given.api_url.as_ref()),
-                format!("another --api-url; change it in {FILE} and etc/jeroboam.toml there"),
+                format!("another --api-url; change it in {FILE} and {CONFIGURATION} there"),
             ),
             (
                 !is_first && given.api_cidr.is_some() && given.api_cidr != self.api_cidr,
-                "another --api-cidr; change it in etc/jeroboam.toml there".to_owned(),
+                format!("another --api-cidr; change it in {CONFIGURATION} there"),
             ),
             (!is_first && differs(Some(self.user()), given.user.as_deref()), format!("the user {}", self.user())),
             (

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{
     Choices, Run,
-    choices::{self, AUTOSCALER_PORT, PEER_PORT},
+    choices::{self, AUTOSCALER_PORT, CONFIGURATION, PEER_PORT},
     identity::TRUSTEE_ADMIN,
     tls, usage,
 };
@@ -21,8 +21,6 @@ pub(super) const API_CA: &str = "api-ca.pem";
 /// The same with its key. Only the setup needs it.
 const API_CA_KEY: &str = "pki/api-ca.key";
 const API_CERTIFICATE: &str = "etc/api.pem";
-/// Written after the CAs.
-const CONFIGURATION: &str = "etc/jeroboam.toml";
 /// Written by the Ansible role.
 pub(super) const GROUP_CREATED: &str = "group-created";
 /// As the default of `jeroboam pki member`.

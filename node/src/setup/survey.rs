@@ -7,8 +7,10 @@ use super::{Choices, Run, failed, usage};
 use crate::Error;
 
 const REQUIRED: [Target; 3] = [Target::NOVA, Target::NEUTRON, Target::GLANCE];
-/// kubeadm's minimum, and the size that leaves room for add-ons: MiB of memory and GB of disk.
-const SIZES: [(u64, u64); 2] = [(4096, 20), (2048, 10)];
+/// kubeadm's minimum: MiB of memory and GB of disk.
+const MINIMUM: (u64, u64) = (2048, 10);
+/// The size that leaves room for add-ons.
+const PREFERRED: (u64, u64) = (4096, 20);
 const VOLUME_GB: u32 = 20;
 
 /// The cloud, as the administrator's token shows it.
@@ -67,7 +69,7 @@ impl Run<'_> {
     pub(super) async fn design_template(&self, choices: &Choices, image: &Image) -> Result<Value, Error> {
         let (session, survey) = (&self.setup.session, &self.survey);
         let flavor = flavor(session, choices.flavor.as_deref(), image).await?;
-        if flavor.vcpus < 2 || flavor.ram < 2048 {
+        if flavor.vcpus < 2 || flavor.ram < MINIMUM.0 {
             self.note(format!("the flavor {} is smaller than a master should be: 2 CPUs and 2 GiB of memory", flavor.name));
         }
         let mut template = json!({
@@ -112,7 +114,7 @@ async fn flavor(session: &Session, given: Option<&str>, image: &Image) -> Result
         flavors.iter().find(|flavor| flavor.vcpus >= 2 && flavor.ram >= ram && flavor.disk >= disk).cloned()
     };
     let missing = "no public flavor has 2 CPUs, 2 GiB of memory and a disk of 10 GB; create one, or name one with --flavor";
-    SIZES.into_iter().find_map(smallest).ok_or_else(|| usage(missing))
+    [PREFERRED, MINIMUM].into_iter().find_map(smallest).ok_or_else(|| usage(missing))
 }
 
 /// Returns an ID, because a tenant may give a network of its own the same name.

@@ -10,8 +10,7 @@ use infrastructure::{Entry, Ledger};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// The error of a trial whose journal is locked.
-pub const BUSY: &str = "another trial is running on this host";
+use super::Refusal;
 
 /// One line of the file. The last complete one counts.
 #[derive(Serialize, Deserialize)]
@@ -29,9 +28,9 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    pub(super) fn open(path: &Path) -> Result<Self, String> {
+    pub(super) fn open(path: &Path) -> Result<Self, Refusal> {
         let file = File::options().read(true).append(true).create(true).open(path).map_err(|error| failure(path, &error))?;
-        file.try_lock().map_err(|_| BUSY.to_owned())?;
+        file.try_lock().map_err(|_| Refusal::Busy)?;
         Ok(Self { path: path.to_owned(), file })
     }
 

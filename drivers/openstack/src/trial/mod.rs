@@ -23,10 +23,7 @@ use openstack_client::{Session, nova};
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
-pub use self::{
-    journal::BUSY,
-    probes::{Cause, Probe, Purpose},
-};
+pub use self::probes::{Cause, Probe, Purpose};
 use self::{journal::Journal, server::Server};
 use crate::{Settings, networks, resolve, user_data};
 
@@ -61,6 +58,21 @@ pub struct Trial<'a> {
     pub now_ms: fn() -> u64,
 }
 
+/// The reason why a trial has not begun.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// Another trial has locked the journal.
+    Busy,
+    /// The journal, the template or the cloud is unusable.
+    Unprepared(String),
+}
+
+impl From<String> for Refusal {
+    fn from(reason: String) -> Self {
+        Self::Unprepared(reason)
+    }
+}
+
 /// The reason why a trial has no results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
@@ -86,14 +98,14 @@ impl Trial<'_> {
     ///
     /// # Errors
     /// Fails before it has created anything.
-    pub async fn run(&self, interrupt: impl Future<Output = ()>) -> Result<Outcome, String> {
+    pub async fn run(&self, interrupt: impl Future<Output = ()>) -> Result<Outcome, Refusal> {
         let journal = Journal::open(self.journal)?;
         if let Some((id, ledger)) = journal.last()? {
             self.server(&journal, id, ledger, String::new()).delete().await?;
         }
         let (spec, probes, user_data) = match Box::pin(self.prepare()).await {
             Ok(prepared) => prepared,
-            Err(error) => return journal.remove().and(Err(error.to_string())),
+            Err(error) => return journal.remove().and(Err(error.to_string())).map_err(Refusal::Unprepared),
         };
         let server = self.server(&journal, self.id, Ledger::default(), user_data);
         let probes = tokio::select! {
