@@ -23,6 +23,8 @@ use crate::{
 const LIMIT: Duration = Duration::from_secs(240);
 /// Time limit for an object's operation to finish.
 const SETTLE_LIMIT: Duration = Duration::from_secs(120);
+/// Part of a controller's `problem` while its pods start. A controller has no status.
+pub(super) const PODS_STARTING: &str = "pods are ready";
 /// The poll interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Time limit for one poll.
@@ -158,8 +160,9 @@ impl Shell {
     }
 }
 
-/// Returns whether the object is idle and its health, if it has one, is known.
+/// Returns whether the object is idle, its pods are ready, and its health, if it has one, is known.
 fn rests(body: &Value) -> bool {
     let busy = text(body, "status").ends_with("_IN_PROGRESS") || text(body, "status") == "Pending";
-    !busy && body.get("health_status").is_none_or(|health| !health.is_null())
+    let starting = body.get("problem").is_some_and(|problem| text(problem, "cause").contains(PODS_STARTING));
+    !busy && !starting && body.get("health_status").is_none_or(|health| !health.is_null())
 }

@@ -3,7 +3,7 @@
 use super::{
     commands::{Expected, Step},
     mask,
-    shell::Ended,
+    shell::{Ended, PODS_STARTING},
 };
 
 /// The most characters of a line in a table or a finding.
@@ -29,11 +29,14 @@ pub(super) fn refused(ended: &Ended) -> bool {
     ended.code != Some(0) || says(" failed") || says("_FAILED") || says("not create a")
 }
 
-/// Removes the fields that depend on whether Kubernetes has scheduled and started a pod when its create returns. Later commands that show
-/// the pod are compared in full.
+/// Removes the fields that depend on whether Kubernetes has scheduled and started the pods when a create returns. Later commands that
+/// show the object are compared in full.
 pub(super) fn comparable(step: &Step, ended: &Ended) -> Ended {
-    let early = step.words().contains(" pod-create ");
-    let races = |line: &&str| early && (line.starts_with("| host ") || line.starts_with("| status "));
+    let (pod, controller) = (step.words().contains(" pod-create "), step.words().contains(" rc-create "));
+    let races = |line: &&str| {
+        (pod && (line.starts_with("| host ") || line.starts_with("| status ")))
+            || (controller && line.starts_with("| problem ") && line.contains(PODS_STARTING))
+    };
     Ended { out: ended.out.split_inclusive('\n').filter(|line| !races(line)).collect(), ..ended.clone() }
 }
 
@@ -87,6 +90,19 @@ mod tests {
         }
         assert!(healthy(&step(Expected::Either), &Ended::default()).is_err());
         assert!(healthy(&Step::Until("bays/web".to_owned()), &ended(1, "gone")).is_err());
+    }
+
+    #[test]
+    fn only_a_create_may_count_other_ready_pods() {
+        let shown = |cause: &str| ended(0, &format!("| replicas | 20 |\n| problem | {{'cause': '{cause}'}} |\n"));
+        let differs = |command: &str, cause| {
+            let step = Step::Type(Role::Member, Expected::Done, format!("magnum {command} web-rc"));
+            otherwise(&comparable(&step, &shown("0 of 20 pods are ready")), &comparable(&step, &shown(cause))).is_some()
+        };
+        assert!(!differs("rc-create", "14 of 20 pods are ready"));
+        assert!(differs("rc-create", "it has failed"));
+        assert!(differs("rc-show", "14 of 20 pods are ready"));
+        assert!(differs("rc-update", "14 of 20 pods are ready"));
     }
 
     #[test]
