@@ -1,6 +1,6 @@
 //! Draining before a node is removed or rebuilt, and waiting for its successor, on the scripted [`fleet`](crate::fleet).
 
-use std::time::Duration;
+use std::{mem, sync::Mutex, time::Duration};
 
 use model::{
     Command,
@@ -11,6 +11,7 @@ use model::{
     template::TemplateSpec,
 };
 use tokio::time::{Instant, sleep};
+use tracing_subscriber::{fmt::MakeWriter as _, util::SubscriberInitExt as _};
 
 use crate::{
     fixture::{Fixture, swarm},
@@ -174,12 +175,16 @@ async fn a_budget_that_blocks_too_long_fails_the_resize_and_the_node_stays_in_se
 
 #[tokio::test(start_paused = true)]
 async fn a_removal_waits_for_volumes_to_detach_but_does_not_fail_for_them() {
+    static LOG: Mutex<Vec<u8>> = Mutex::new(Vec::new());
+    let _subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(|| LOG.make_writer()).set_default();
     for (labels, detach_s, waited_s) in [(&[][..], 50, 50), (&[], 9999, 120), (&IMPATIENT, 9999, 60)] {
         let (cluster, began) = (Cluster::new(1, labels).await, Instant::now());
         cluster.fleet(|fleet| fleet.detach_at = Some(began + Duration::from_secs(detach_s)));
         cluster.succeeds(cluster.resize(1, &[]).await).await;
         assert!((waited_s..waited_s + 30).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
         assert_eq!(cluster.events(), removed("worker-1"));
+        let warnings = String::from_utf8(mem::take(&mut LOG.lock().unwrap())).unwrap();
+        assert_eq!(warnings.contains("volume data is still attached"), waited_s < detach_s, "{warnings}");
     }
 }
 
