@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::backend::{
     Backend,
-    cloud::{PASSWORD, REGION, Service},
+    cloud::{PASSWORD, Quirk, REGION, Service},
 };
 
 use crate::{Member, complaint, group::wait_until, jeroboam, member::block_on, said};
@@ -290,13 +290,18 @@ fn a_refusal_changes_nothing() {
 }
 
 #[test]
-fn a_failed_login_to_a_project_is_no_missing_role() {
+fn a_failed_login_or_list_of_projects_is_no_missing_role() {
     let mut site = Site::new();
     site.run(&site.first_options());
     site.start();
-    let findings: Vec<Value> = serde_json::from_slice(&site.member.ask(&["doctor", "--json"]).stdout).unwrap();
-    let login = findings.iter().find(|finding| finding["found"].as_str().unwrap().contains("failed to log in to the project")).unwrap();
-    assert!(login["cure"].as_str().unwrap().contains("are enabled"), "{login}");
+    let assert_fix = |problem: &str, fix: &str| {
+        let findings: Vec<Value> = serde_json::from_slice(&site.member.ask(&["doctor", "--json"]).stdout).unwrap();
+        let finding = findings.iter().find(|finding| finding["found"].as_str().unwrap().contains(problem));
+        assert!(finding.is_some_and(|finding| finding["cure"].as_str().unwrap().contains(fix)), "{findings:?}");
+    };
+    assert_fix("failed to log in to the project", "are enabled");
+    site.backend.cloud(|cloud| cloud.quirks.insert(Quirk::NoProjectList));
+    assert_fix("identity:get_auth_projects", "lets a user list its projects");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{Cloud, CloudRequest, PROJECT, Service::Keystone, catalog, response::Reply, text};
+use super::{Cloud, CloudRequest, PROJECT, Quirk, Service::Keystone, catalog, response::Reply, text};
 use crate::backend::{
     Outcome,
     world::{done, looked, unchanged},
@@ -176,6 +176,7 @@ impl Cloud {
                 Some(_) => forbidden("identity:validate_token"),
                 None => Keystone.not_found("The token"),
             },
+            ("GET", ["auth", "projects"]) if self.quirks.contains(&Quirk::NoProjectList) => forbidden("identity:get_auth_projects"),
             ("GET", ["auth", "projects"]) => looked(json!({"projects": self.projects_of(caller)})),
             (_, ["OS-TRUST", ..]) if !credential.is_null() && (credential["restricted"] == true || self.identity.forbids_trusts) => {
                 forbidden("identity:create_trust")

@@ -63,6 +63,8 @@ pub enum Quirk {
     OvnByDefault,
     /// New pool members end in `ERROR`, while their load balancer becomes `ACTIVE` again.
     MembersFail,
+    /// Keystone's policy does not let users list their projects (`keystone/api/auth.py`).
+    NoProjectList,
 }
 
 /// The state of the fake cloud.
