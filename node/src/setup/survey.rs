@@ -58,9 +58,11 @@ impl Survey {
     }
 
     pub(super) fn describe(&self) -> String {
-        let features = [("TLS", self.auth_url.starts_with("https:")), ("Cinder", self.has_cinder), ("Octavia", self.has_octavia)];
-        let [tls, cinder, octavia] = features.map(|(name, is_there)| format!("{}{name}", if is_there { "" } else { "no " }));
-        format!("The region {} has {tls}, {cinder} and {octavia}.", self.cloud())
+        let mut features = [("TLS", self.auth_url.starts_with("https:")), ("Cinder", self.has_cinder), ("Octavia", self.has_octavia)];
+        // Missing features come last, because "no TLS, Cinder and Octavia" would deny all three.
+        features.sort_by_key(|(_, is_there)| !is_there);
+        let [first, second, third] = features.map(|(name, is_there)| format!("{}{name}", if is_there { "" } else { "no " }));
+        format!("The region {} has {first}, {second} and {third}.", self.cloud())
     }
 }
 
@@ -70,7 +72,8 @@ impl Run<'_> {
         let (session, survey) = (&self.setup.session, &self.survey);
         let flavor = flavor(session, choices.flavor.as_deref(), image).await?;
         if flavor.vcpus < 2 || flavor.ram < MINIMUM.0 {
-            self.note(format!("the flavor {} is smaller than a master should be: 2 CPUs and 2 GiB of memory", flavor.name));
+            let gib = MINIMUM.0 / 1024;
+            self.note(format!("the flavor {} is smaller than a master should be: 2 CPUs and {gib} GiB of memory", flavor.name));
         }
         let mut template = json!({
             "name": image.name.as_ref().unwrap_or(&image.id), "public": true, "coe": "kubernetes", "driver": drivers_openstack::NAME,
@@ -113,7 +116,9 @@ async fn flavor(session: &Session, given: Option<&str>, image: &Image) -> Result
         let (ram, disk) = (ram.max(image.min_ram.unwrap_or(0)), disk.max(image.min_disk.unwrap_or(0)));
         flavors.iter().find(|flavor| flavor.vcpus >= 2 && flavor.ram >= ram && flavor.disk >= disk).cloned()
     };
-    let missing = "no public flavor has 2 CPUs, 2 GiB of memory and a disk of 10 GB; create one, or name one with --flavor";
+    let (gib, disk) = (MINIMUM.0 / 1024, MINIMUM.1);
+    let missing =
+        format!("no public flavor has 2 CPUs, {gib} GiB of memory and a disk of {disk} GB; create one, or name one with --flavor");
     [PREFERRED, MINIMUM].into_iter().find_map(smallest).ok_or_else(|| usage(missing))
 }
 

@@ -290,6 +290,21 @@ fn a_refusal_changes_nothing() {
 }
 
 #[test]
+fn the_survey_names_missing_features_last() {
+    let site = Site::new();
+    let assert_has = |features: &str| {
+        let plan = site.run(&format!("{} --plan", site.first_options()));
+        assert!(plan["cloud"].as_str().unwrap().ends_with(&format!(" has {features}.")), "{plan}");
+    };
+    assert_has("Cinder, Octavia and no TLS");
+    for (service, features) in [(Service::Cinder, "Octavia, no TLS and no Cinder"), (Service::Octavia, "no TLS, no Cinder and no Octavia")]
+    {
+        site.backend.cloud(|cloud| cloud.catalog.retain(|endpoint| endpoint.service != service));
+        assert_has(features);
+    }
+}
+
+#[test]
 fn a_failed_login_or_list_of_projects_is_no_missing_role() {
     let mut site = Site::new();
     site.run(&site.first_options());
