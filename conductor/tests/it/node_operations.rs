@@ -53,7 +53,7 @@ impl Cluster {
     /// Takes the changes since the last call, and checks that none did harm.
     fn events(&self) -> String {
         assert_eq!(self.fleet(|fleet| fleet.harm.clone()), Vec::<String>::new());
-        self.fleet(|fleet| std::mem::take(&mut fleet.events)).join(", ")
+        self.fleet(|fleet| mem::take(&mut fleet.events)).join(", ")
     }
 
     fn objects(&self) -> String {
