@@ -59,7 +59,8 @@ impl App {
     pub fn new(handle: Handle, identity: Identity, policy: Policy, settings: Settings) -> Self {
         let watches = Arc::new(Limiter::new(settings.max_watches, ADMIN_RESERVE));
         let memory = Arc::new(Budget::new(settings.request_memory_bytes));
-        let (metrics, budget) = (Arc::<Metrics>::default(), Arc::clone(&memory));
+        let metrics = Arc::<Metrics>::default();
+        let budget = Arc::clone(&memory);
         metrics.add(Box::new(move || {
             let budget = Arc::clone(&budget);
             exposition::encode(move |out| budget.write_metrics(out))

@@ -143,7 +143,8 @@ pub(crate) fn initial_cas(call: &Call<'_>, view: &(impl View + ?Sized), cluster:
 /// 503 if this member cannot encrypt.
 pub(crate) fn trustor(call: &Call<'_>, cluster: ClusterId, data_key: &cluster_secrets::DataKey) -> Result<Trustor, Error> {
     let key = keyring(call)?.cluster_key(cluster, data_key).map_err(|error| failed(&error))?;
-    let (token, password) = (Secret::from(call.token.expose().to_owned()), Secret::password().map_err(|error| failed(&error))?);
+    let token = Secret::from(call.token.expose().to_owned());
+    let password = Secret::password().map_err(|error| failed(&error))?;
     Ok(Trustor { token: encrypt(&key, TOKEN, &token)?, password: encrypt(&key, PASSWORD, &password)? })
 }
 

@@ -46,7 +46,8 @@ fn denied() -> Error {
 
 fn read(call: &Call<'_>) -> Result<JoinRequest, Error> {
     let mut fields = call.fields()?;
-    let (token, claim) = (fields.required("token"), fields.required("claim"));
+    let token = fields.required("token");
+    let claim = fields.required("claim");
     let request = JoinRequest {
         claim: ledger::digest(&claim),
         kubeadm_version: fields.text_within("kubeadm_version", 0, 64).or(String::new()),

@@ -357,7 +357,8 @@ impl Pattern {
     /// Returns the path parameters if `path` matches. The prefix `/v1` is optional.
     fn params<'p>(&self, path: &'p str) -> Option<Vec<&'p str>> {
         let (first, others) = self.texts.split_first()?;
-        let (mut params, mut rest) = (Vec::new(), if self.is_versioned { unversioned(path) } else { path }.strip_prefix(first)?);
+        let mut params = Vec::new();
+        let mut rest = if self.is_versioned { unversioned(path) } else { path }.strip_prefix(first)?;
         for text in others {
             let (param, after) = first_segment(rest);
             rest = after.strip_prefix(text).filter(|_| !param.is_empty())?;

@@ -80,7 +80,8 @@ impl Credential {
         let missing = || Error::Usage("there is no login to the cloud; set OS_CLOUD or the other OS_* variables".to_owned());
         let profile = login::profile(selection.cloud_name(), &login::variables(selection))?.ok_or_else(missing)?;
         let session = profile.service_session(Limits::default(), &api::OPTION_TYPES).map_err(convert)?;
-        let (path, body) = (format!("/clusters/{}/credentials", self.cluster), json!({"role": self.role, "lifetime": self.lifetime}));
+        let path = format!("/clusters/{}/credentials", self.cluster);
+        let body = json!({"role": self.role, "lifetime": self.lifetime});
         let response =
             api::cloud_runtime(&profile)?.block_on(session.call(api::MEMBERS, Method::POST, &path, Some(&body))).map_err(convert)?;
         let credential: Value =

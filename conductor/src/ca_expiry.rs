@@ -38,7 +38,8 @@ pub(crate) async fn run(shared: Arc<Shared>, stop: CancellationToken) {
 
 /// Scans all clusters. Returns an empty map unless this member is the leader.
 async fn scan(shared: &Shared) -> Result<Validity, TaskError> {
-    let (mut least, mut after) = (Validity::new(), None);
+    let mut least = Validity::new();
+    let mut after = None;
     while shared.leads() {
         let page = cluster_secrets::query::after(&*shared.view().await?, after, PAGE)?;
         let Some(last) = page.last() else { return Ok(least) };

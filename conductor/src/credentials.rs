@@ -80,7 +80,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn certificate_is_reused_until_half_life_or_ca_change() {
-        let (credentials, mut signed) = (Credentials::default(), 0);
+        let credentials = Credentials::default();
+        let mut signed = 0;
         let mut shown = async |cluster: u128, revision: u64, rotated: bool| {
             let authorities = CertificateAuthorities::new(Some(ClusterSecrets { revision, ..ClusterSecrets::default() }), None, rotated);
             let sign = async {
@@ -107,7 +108,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn certificate_is_signed_again_after_the_clock_was_corrected() {
-        let (credentials, authorities, day_ms) = (Credentials::default(), CertificateAuthorities::default(), 24 * 3600 * 1000);
+        let credentials = Credentials::default();
+        let authorities = CertificateAuthorities::default();
+        let day_ms = 24 * 3600 * 1000;
         for (now_ms, signed_ms) in [(2 * day_ms, 2 * day_ms), (day_ms, day_ms), (day_ms + 1000, day_ms), (3 * day_ms, 3 * day_ms)] {
             let sign = async { Ok(Access { authority: Some(format!("{now_ms}")), ..Access::default() }) };
             let access = credentials.of(ClusterId::default(), &authorities, now_ms, sign).await.unwrap();

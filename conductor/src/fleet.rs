@@ -47,7 +47,8 @@ async fn round(shared: &Shared) -> Result<(), TaskError> {
 }
 
 async fn candidates(shared: &Shared, entry: &CatalogEntry, fleet: &Fleet) -> Result<Vec<WaveMember>, TaskError> {
-    let (platform, mut due) = (shared.handle.platform(), BTreeMap::<String, Vec<ClusterId>>::new());
+    let platform = shared.handle.platform();
+    let mut due = BTreeMap::<String, Vec<ClusterId>>::new();
     let clusters = fleet::clusters(&*shared.view().await?, entry)?;
     for id in clusters {
         tokio::task::yield_now().await;
@@ -77,7 +78,8 @@ fn is_due(registry: &Registry, view: &dyn View, entry: &CatalogEntry, cluster: &
     }
     let Some(driver) = registry.capabilities(&cluster.driver) else { return Ok(true) };
     let spec = |id| Ok::<_, Fault>(template::query::by_id(view, id)?.unwrap_or_default().spec);
-    let (from, to) = (spec(cluster.template_id)?, spec(entry.successor.unwrap_or_default())?);
+    let from = spec(cluster.template_id)?;
+    let to = spec(entry.successor.unwrap_or_default())?;
     let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?).masters;
     let subject = Subject { cluster: &cluster.wanted, template: &from };
     Ok(driver.maintains_clusters() && driver.check_upgrade(subject, masters).and(driver.check_template(subject, &to)).is_ok())

@@ -249,7 +249,8 @@ impl Metrics {
     /// Clears the sink gauges when this member stops delivering.
     pub(crate) fn sinks_idle(&self) {
         for sink in self.sinks.lock().unwrap_or_else(PoisonError::into_inner).values_mut() {
-            (sink.lag, sink.lost) = (None, None);
+            sink.lag = None;
+            sink.lost = None;
         }
     }
 }

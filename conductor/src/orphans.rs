@@ -65,7 +65,8 @@ async fn spared(shared: &Shared) -> Result<Vec<Orphan>, TaskError> {
 pub(crate) async fn find(shared: &Shared) -> Result<OrphanReport, TaskError> {
     // Read before and after listing, so that a cluster created or deleted meanwhile is not reported.
     let mut known = clusters(shared).await?;
-    let (mut found, mut unseen) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut unseen = Vec::new();
     for (driver, provisioner) in shared.registry.provisioners() {
         match list_tagged(provisioner).await {
             Ok(things) => found.extend(things.into_iter().map(|thing| (driver, thing))),

@@ -198,7 +198,8 @@ impl PeerService {
     /// Returns a cluster's engine and worker.
     async fn connect(&self, cluster: ClusterId) -> Result<(Arc<dyn Engine>, Arc<WorkerHandle>), Refused> {
         let view = self.view().await?;
-        let (worker, cluster_view) = (self.owned(&view, cluster)?, self.cluster_view(&view, cluster)?);
+        let worker = self.owned(&view, cluster)?;
+        let cluster_view = self.cluster_view(&view, cluster)?;
         drop(view);
         Ok((poll::engine(&self.shared, &cluster_view).await.map_err(|error| to_refusal(&error))?, worker))
     }
@@ -247,7 +248,8 @@ impl PeerService {
 
     async fn obstacles(&self, id: ClusterId) -> Result<Obstacles, Refused> {
         let view = self.view().await?;
-        let (worker, cluster_view) = (self.owned(&view, id)?, self.cluster_view(&view, id)?);
+        let worker = self.owned(&view, id)?;
+        let cluster_view = self.cluster_view(&view, id)?;
         drop(view);
         let call = self.shared.caller(id, worker.epoch, "show").makes(obstacles::find(&self.shared, &cluster_view.desired));
         let found = timeout(drivers_core::limit::LOOK, call).await.map_err(|_| timed_out())?.map_err(|error| to_refusal(&error))?;
@@ -256,7 +258,8 @@ impl PeerService {
 
     async fn survey(&self, id: ClusterId) -> Result<model::cluster::resync::Findings, Refused> {
         let view = self.view().await?;
-        let (worker, desired) = (self.owned(&view, id)?, self.cluster_view(&view, id)?.desired);
+        let worker = self.owned(&view, id)?;
+        let desired = self.cluster_view(&view, id)?.desired;
         drop(view);
         let survey = async {
             let provisioner = self.shared.registry.provisioner(&desired)?;
@@ -289,7 +292,9 @@ impl PeerService {
     }
 
     async fn join(&self, request: &JoinRequest) -> Result<JoinResponse, Refused> {
-        let (view, id, broken) = (self.view().await?, request.cluster, |fault: model::Fault| Refused::new(fault.to_string()));
+        let view = self.view().await?;
+        let id = request.cluster;
+        let broken = |fault: model::Fault| Refused::new(fault.to_string());
         let worker = self.owned(&view, id)?;
         let mut desired = self.shared.endpoint_view(&*view, id).map_err(broken)?.ok_or_else(not_the_owner)?.desired;
         desired.groups = nodegroup::query::of_cluster(&*view, id).map_err(broken)?;
@@ -343,7 +348,8 @@ impl PeerService {
     async fn pod_logs(&self, request: PodLogsRequest) -> Result<ByteStream<Refused>, Refused> {
         let (cluster, name) = self.pod(request.workload).await?;
         let (engine, worker) = self.connect(cluster).await?;
-        let (caller, options) = (self.shared.caller(cluster, worker.epoch, "logs"), LogOptions::default());
+        let caller = self.shared.caller(cluster, worker.epoch, "logs");
+        let options = LogOptions::default();
         chunks(caller.makes(engine.pod_logs(&name, request.container.as_deref(), &options)).await.map(outputs))
     }
 

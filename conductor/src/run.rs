@@ -44,8 +44,12 @@ impl Conductor {
     pub fn new(handle: Handle, registry: Registry, settings: Settings, rng: Arc<dyn RandomSource>) -> Self {
         let grants = Arc::new(Grants::new(settings.lease, settings.margin));
         let metrics = Arc::new(Metrics::default());
-        let (lease, credentials, spared, polls) = (Lease::default(), Credentials::default(), Spared::default(), PollLimiter::default());
-        let (tunnels, keyring) = (Arc::new(Tunnels::new(handle.clone())), settings.keyring.clone());
+        let lease = Lease::default();
+        let credentials = Credentials::default();
+        let spared = Spared::default();
+        let polls = PollLimiter::default();
+        let tunnels = Arc::new(Tunnels::new(handle.clone()));
+        let keyring = settings.keyring.clone();
         let store = RaftLedger {
             handle: handle.clone(),
             registry: registry.clone(),
@@ -94,7 +98,9 @@ impl Conductor {
     /// # Errors
     /// Fails if the state cannot be read or a task panicked. The process should exit.
     pub async fn run(self, stop: CancellationToken) -> Result<(), Error> {
-        let (leaving, park, last) = (CancellationToken::new(), CancellationToken::new(), CancellationToken::new());
+        let leaving = CancellationToken::new();
+        let park = CancellationToken::new();
+        let last = CancellationToken::new();
         let renew_now = Arc::new(Notify::new());
         let (reports, reporter) = report::reports(Arc::clone(&self.shared));
         let mut parts: JoinSet<Result<(), Error>> = JoinSet::new();
@@ -112,8 +118,9 @@ impl Conductor {
         parts.spawn(ok(stale_health::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
         parts.spawn(ok(outbox::retention::run(Arc::clone(&self.shared), last.clone())));
         parts.spawn(ok(outbox::run::run(Arc::clone(&self.shared), self.sinks, last.clone())));
-        let (shared, handles, watches) =
-            (Arc::clone(&self.shared), Arc::clone(&self.handles), Arc::new(Watches::new(self.shared.settings.watches)));
+        let shared = Arc::clone(&self.shared);
+        let handles = Arc::clone(&self.handles);
+        let watches = Arc::new(Watches::new(self.shared.settings.watches));
         parts.spawn(Arc::clone(&watches).run(Arc::clone(&shared), Arc::clone(&handles), last.clone()));
         let supervisor = Supervisor { shared, handles, reports, throttle: StartupThrottle::default(), watches, renew_now };
         let mut workers: JoinSet<Result<(), Error>> = JoinSet::new();

@@ -153,7 +153,8 @@ impl Tunnels {
     }
 
     async fn through(&self, member: MemberId, cluster: ClusterId) -> Option<Box<dyn Stream>> {
-        let (handle, connection) = (self.handle.clone(), self.handle.platform().rng.number());
+        let handle = self.handle.clone();
+        let connection = self.handle.platform().rng.number();
         let request = move |data: &[u8]| Bytes::from(TunnelRequest { cluster, connection, data: data.to_vec() }.encode_to_vec());
         let mut received = handle.call_stream(member, method::TUNNEL_OPEN, request(&[]), Instant::now() + CALL).await.ok()?;
         // A refusal arrives as the stream's first item.

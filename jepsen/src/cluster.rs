@@ -227,7 +227,8 @@ impl Cluster {
         fs::create_dir_all(&directory).map_err(Error::file("create", &directory))?;
         let data = self.settings.data.as_ref().map_or_else(|| directory.join("data"), |disk| disk.join(name));
         let mut process = testkit::Member::new(name, &self.settings.binary, data, self.settings.directory.join(format!("{name}.log")))?;
-        (process.config, process.tls) = (Config::File(directory.join("config.toml")), Some(self.pki().join(format!("member-{number}"))));
+        process.config = Config::File(directory.join("config.toml"));
+        process.tls = Some(self.pki().join(format!("member-{number}")));
         // The panic's location is enough. Symbolizing a backtrace of the large binary takes a member seconds.
         let mut environment = [vec![("RUST_BACKTRACE".to_owned(), "0".to_owned())], self.variables()].concat();
         if let Some(host) = self.settings.placements.pop_front() {

@@ -148,7 +148,8 @@ fn row(line: &str) -> Option<Seen> {
 /// Parses a row of `MACHINE`.
 fn machine(line: &str) -> Option<Machine> {
     let (id, name, place, state) = line.split('\t').map(str::trim).next_tuple()?;
-    let (master, runs) = (place.starts_with("master/"), state == "running");
+    let master = place.starts_with("master/");
+    let runs = state == "running";
     Some(Machine { id: id.to_owned(), name: name.to_owned(), master, runs })
 }
 

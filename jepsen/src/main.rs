@@ -181,7 +181,8 @@ async fn run(cli: Cli, uses_testbed: bool) -> Result<Verdict, Error> {
     let directory = directory(&cli)?;
     room(&directory)?;
     eprintln!("chaos: seed {seed}, directory {}", directory.display());
-    let (tuning, targets) = (cli.set.into_iter().collect(), !cli.no_targets);
+    let tuning = cli.set.into_iter().collect();
+    let targets = !cli.no_targets;
     let options = Options {
         binary,
         seed,
@@ -263,7 +264,9 @@ async fn campaign(campaign: &Campaign, options: &Options) -> Result<Summary, Err
 fn room(directory: &Path) -> Result<(), Error> {
     let free = free_bytes(directory)?;
     if free < ROOM {
-        let (directory, free, wanted) = (directory.display(), free >> 20, ROOM >> 20);
+        let directory = directory.display();
+        let free = free >> 20;
+        let wanted = ROOM >> 20;
         return Err(Error::Setup(format!(
             "the disk of {directory} has {free} MiB free, but a campaign needs {wanted}; free some space, or choose another directory with --folder"
         )));

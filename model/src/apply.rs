@@ -63,7 +63,8 @@ pub struct Applied {
 ///
 /// After a fault, `tables` is partly modified: the caller must drop its transaction and the results, and stop.
 pub fn apply_all(tables: &mut dyn Tables, entry: &Entry<'_>, report: &mut dyn FnMut(&[u8], Applied)) -> Result<(), Fault> {
-    let (mut context, mut window) = (begin(tables, entry)?, Window::default());
+    let mut context = begin(tables, entry)?;
+    let mut window = Window::default();
     // A payload that is neither a bundle nor a proposal faults as the latter.
     let bundled = bundle::unpack(entry.payload).filter(|_| context.is_open(Gate::Bundles));
     let (last, others) = bundled.as_deref().and_then(<[_]>::split_last).unwrap_or((&entry.payload, &[]));
@@ -77,7 +78,8 @@ pub fn apply_all(tables: &mut dyn Tables, entry: &Entry<'_>, report: &mut dyn Fn
 
 /// [`apply_all`] for an entry that is no bundle.
 pub fn apply(tables: &mut dyn Tables, entry: &Entry<'_>) -> Result<Applied, Fault> {
-    let (mut context, mut window) = (begin(tables, entry)?, Window::default());
+    let mut context = begin(tables, entry)?;
+    let mut window = Window::default();
     let applied = apply_proposal(&mut context, &mut window, entry.payload)?;
     end(context, window, applied)
 }
@@ -110,7 +112,9 @@ fn apply_proposal(context: &mut Context<'_>, window: &mut Window, payload: &[u8]
     let Some(command) = command else {
         return Err(Fault::Entry { index, reason: "there is no command in it".to_owned() });
     };
-    (context.wall_ms, context.actor, context.reporter) = (wall_ms, actor.unwrap_or_default(), None);
+    context.wall_ms = wall_ms;
+    context.actor = actor.unwrap_or_default();
+    context.reporter = None;
     let known = match &origin {
         Some(origin) => window.look_up(context, origin)?,
         None => Lookup::Fresh,

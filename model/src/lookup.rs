@@ -42,7 +42,8 @@ impl<T> Found<T> {
             Self::One(record) => Ok(record),
             Self::Missing => Err(Refusal::new(Class::Missing, &format!("{noun}-missing"), format!("{noun} {ident} could not be found"))),
             Self::Several(mut ids) => {
-                let (colon, more) = (if ids.is_empty() { "" } else { ": " }, if ids.len() > LISTED { " and more" } else { "" });
+                let colon = if ids.is_empty() { "" } else { ": " };
+                let more = if ids.len() > LISTED { " and more" } else { "" };
                 ids.truncate(LISTED);
                 let message = format!("more than one {noun} is named {ident}; use the UUID{colon}{}{more}", ids.join(", "));
                 Err(Refusal::new(Class::Conflict, &format!("{noun}-ambiguous"), message))

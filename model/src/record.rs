@@ -212,7 +212,10 @@ pub fn put<R: Record>(tables: &mut (impl Tables + ?Sized), record: &R) -> Result
 
 /// Like [`put`], for a caller that has the previous version (`None` for a new record).
 pub fn replace<R: Record>(tables: &mut (impl Tables + ?Sized), previous: Option<&R>, record: &R) {
-    let (key, entries, covered, whole) = (record.key(), record.indexes(), record.covered(), encode(record));
+    let key = record.key();
+    let entries = record.indexes();
+    let covered = record.covered();
+    let whole = encode(record);
     debug_assert!(previous.is_none_or(|previous| previous.key() == key), "a record keeps its key");
     let before = previous.map(R::indexes).unwrap_or_default();
     let same = previous.is_some_and(|previous| previous.covered() == covered);

@@ -177,7 +177,8 @@ impl KeyPoller {
 
     /// Polls forever. Cancel safe.
     pub(crate) async fn run(self, handle: Handle) {
-        let (mut seen, mut healthy) = (Vec::new(), true);
+        let mut seen = Vec::new();
+        let mut healthy = true;
         loop {
             let result = self.poll(&mut seen, &handle).await;
             // Log once per outage.

@@ -93,7 +93,8 @@ impl Task {
         run: impl FnOnce(CancellationToken) -> F,
     ) -> Self {
         let stop = CancellationToken::new();
-        let (part, fatal) = (run(stop.clone()), fatal.clone());
+        let part = run(stop.clone());
+        let fatal = fatal.clone();
         let task = platform.rest.spawn(async move {
             if AssertUnwindSafe(part).catch_unwind().await.is_err() {
                 fatal.send_replace(Some(format!("the {name} task panicked")));
@@ -147,7 +148,8 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
     let router = PeerRouter::new(handle.clone(), conductor.answers(), Arc::downgrade(diagnostics), alarms.clone());
     handle.serve(Arc::new(router));
     let (fatal, fatal_reason) = watch::channel(None);
-    let (backups, insecure) = (Backups::new(handle.clone(), &config), config.peer.tls_dir.is_none());
+    let backups = Backups::new(handle.clone(), &config);
+    let insecure = config.peer.tls_dir.is_none();
     let handler = Arc::new(ControlHandler::new(handle.clone(), insecure, keyring.clone(), Arc::downgrade(diagnostics), backups.clone()));
     let settings = api::Settings {
         keyring: keyring.clone(),
@@ -169,7 +171,8 @@ pub(crate) async fn boot(config: Config, platform: Platform, diagnostics: &Arc<D
         started.discovery.as_ref().map(|discovery| discovery.reload_job(config.peer.tls_reload)),
         keyring.and_then(|keyring| encryption::reload_job(&config, keyring, handle.clone())),
     ];
-    let (reload_jobs, keys): (Vec<_>, _) = (reload_jobs.into_iter().flatten().collect(), keys.map(|keys| (keys, handle.clone())));
+    let reload_jobs: Vec<_> = reload_jobs.into_iter().flatten().collect();
+    let keys = keys.map(|keys| (keys, handle.clone()));
     diagnostics.attach(handle.clone(), app.clone(), reload_jobs.clone());
     let serve = RestServer::new(listener, api::service(app.clone()), config.api.clone(), tls, Some(conductor.tunnels()));
     app.add_metrics(serve.metrics());

@@ -53,7 +53,8 @@ const STAGED: &str = ".authority";
 /// Fails if the directory already holds a CA or is not writable.
 pub fn init(directory: &Path) -> Result<Uuid, Error> {
     create_directory(directory)?;
-    let (staging, staged) = (directory.join(STAGING), directory.join(STAGED));
+    let staging = directory.join(STAGING);
+    let staged = directory.join(STAGED);
     if !staged.exists() {
         for name in CA_FILES {
             let path = directory.join(name);

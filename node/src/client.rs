@@ -143,7 +143,8 @@ mod tests {
     async fn only_a_large_head_waits_for_a_permit() {
         let connections = Arc::new(Connections::with_sizes(3, 1));
         let long = "x".repeat(2 * READ_MAX);
-        let (head, body) = (format!("GET /{long}"), format!("PUT / HTTP/1.1\r\ncontent-length: {}\r\n\r\n{long}", long.len()));
+        let head = format!("GET /{long}");
+        let body = format!("PUT / HTTP/1.1\r\ncontent-length: {}\r\n\r\n{long}", long.len());
         let read = async |text: &str| {
             let (mut there, mut stream) = client_of(&connections, 1 << 20).await;
             there.write_all(text.as_bytes()).await.unwrap();

@@ -71,7 +71,9 @@ fn in_file(config: &Config) -> Result<Option<Keyring>, Error> {
 pub(crate) fn reload_job(config: &Config, keyring: Keyring, handle: Handle) -> Option<ReloadJob> {
     let file = file(config)?;
     Some(ReloadJob::new("master keys", vec![file.clone()], config.secrets.key_reload, move || {
-        let (new, keyring, file) = (read_replacement(&file, &handle)?, keyring.clone(), file.clone());
+        let new = read_replacement(&file, &handle)?;
+        let keyring = keyring.clone();
+        let file = file.clone();
         Ok(move || {
             if new.names() != keyring.names() {
                 log_loaded(&file, &new);
@@ -191,7 +193,8 @@ mod tests {
 
     #[test]
     fn systemd_credential_precedes_the_certificate_directory() {
-        let (credentials, tls) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let credentials = tempfile::tempdir().unwrap();
+        let tls = tempfile::tempdir().unwrap();
         let key_in = |directory: &tempfile::TempDir| directory.path().join(certificates::SECRETS);
         let search = || search(Some(credentials.path()), Some(tls.path()));
         assert_eq!(search(), None);

@@ -56,7 +56,8 @@ fn in_list() -> BTreeSet<(String, bool)> {
 
 #[test]
 fn the_list_of_fault_points_is_that_of_the_code() {
-    let (code, list) = (in_code(), in_list());
+    let code = in_code();
+    let list = in_list();
     let only = |these: &BTreeSet<_>, those: &BTreeSet<_>| these.difference(those).cloned().collect::<Vec<(String, bool)>>();
     assert_eq!((only(&code, &list), only(&list, &code)), (Vec::new(), Vec::new()), "(only in the code, only in the list)");
 }

@@ -82,7 +82,8 @@ impl Scanner {
         let (part, rest) = bytes.split_at(end);
         self.head_bytes += end + 1;
         self.keep(part);
-        let (line, last) = (std::mem::take(&mut self.line), std::mem::take(&mut self.last));
+        let line = std::mem::take(&mut self.line);
+        let last = std::mem::take(&mut self.last);
         self.end_of_line(line.trim_ascii_end(), last != b'\r');
         self.line = line;
         self.line.clear();
@@ -155,7 +156,8 @@ mod tests {
 
     /// Scans the text at once and byte by byte, and returns whether it is ambiguous.
     fn ambiguous(text: &str) -> bool {
-        let (whole, bytes) = (Framing::default(), Framing::default());
+        let whole = Framing::default();
+        let bytes = Framing::default();
         Scanner::new(whole.clone()).read(text.as_bytes());
         let mut scan = Scanner::new(bytes.clone());
         text.as_bytes().chunks(1).for_each(|byte| scan.read(byte));
@@ -182,7 +184,8 @@ mod tests {
     #[test]
     fn ambiguous_framing_is_detected() {
         let long = "x".repeat(1000);
-        let (zeros, spaces) = ("0".repeat(200), " ".repeat(200));
+        let zeros = "0".repeat(200);
+        let spaces = " ".repeat(200);
         for bad in [
             format!("POST / HTTP/1.1\r\ncontent-length: {zeros}6\r\n\r\n"),
             format!("POST / HTTP/1.1\r\ncontent-length: 6{spaces}\r\n\r\n"),

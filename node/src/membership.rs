@@ -122,7 +122,8 @@ async fn discover(local: &LocalPeer, disk: Arc<RocksDisk>, unused: Option<Store>
 async fn start_raft(config: &Config, mut boot: Boot, mode: StartMode) -> Result<Started, Error> {
     plan::require_recorded_membership(config, &boot.store)?;
     let join = Join::begin(config, &boot.store, &mode)?;
-    let (group, number) = (boot.store.identity().cluster, MemberId(boot.store.identity().member));
+    let group = boot.store.identity().cluster;
+    let number = MemberId(boot.store.identity().member);
     let keeper = RecordKeeper::new((!config.cluster.is_development).then(|| Records::of(config)), group, number);
     boot.platform.network = keeper.guard(boot.platform.network.clone());
     if let StartMode::Join(token) = &mode {

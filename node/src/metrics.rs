@@ -16,7 +16,9 @@ use crate::alarms::Alarms;
 
 /// Adds the metrics of the process, the disk, the alarms and the conductor to every scrape.
 pub(crate) fn register(app: &App, handle: &Handle, conductor: Arc<conductor::Metrics>, alarms: Alarms) {
-    let (member, group, handle) = (handle.member().0, handle.cluster(), handle.clone());
+    let member = handle.member().0;
+    let group = handle.cluster();
+    let handle = handle.clone();
     let started_ms = handle.platform().wall.now_ms();
     app.add_metrics(move || operations::encode(member, conductor.counts()));
     app.add_metrics(move || {

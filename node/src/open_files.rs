@@ -40,7 +40,8 @@ pub(crate) fn fit(config: &mut Config) {
             "the limit of open files allows fewer connections than configured; raise it (LimitNOFILE=, ulimit -n)"
         );
     }
-    (config.api.connections, config.raft.max_connections) = (api, peers);
+    config.api.connections = api;
+    config.raft.max_connections = peers;
     let watches = most_watches(limit.saturating_sub(api + peers));
     if watches < config.conductor.watches {
         tracing::warn!(limit, watches, "the limit of open files allows fewer than conductor.watches");

@@ -76,7 +76,8 @@ pub(crate) async fn run(handle: Handle, record: Member, registry: Registry, join
 
 /// The query concerns no cluster, so its caller has the nil ID and no epoch.
 async fn query_engines(handle: &Handle, registry: &Registry) {
-    let (member, incarnation) = (handle.member(), handle.incarnation());
+    let member = handle.member();
+    let incarnation = handle.incarnation();
     let caller = Caller { member, incarnation, cluster: ClusterId::default(), epoch: 0, operation: None, step: "engine-id" };
     caller.makes(registry.refresh_engine_ids()).await;
 }

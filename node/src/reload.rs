@@ -65,7 +65,8 @@ pub(crate) async fn run(jobs: Vec<ReloadJob>, keys: Option<(barbican::KeyPoller,
 
 async fn poll(job: &ReloadJob) {
     // The first round always loads: the files may have changed since startup read them, and joining can take minutes.
-    let (mut seen, mut failure) = (None, None);
+    let mut seen = None;
+    let mut failure = None;
     loop {
         let now = Some(read(&job.files).await);
         if now != seen || failure.is_some() {
@@ -77,7 +78,8 @@ async fn poll(job: &ReloadJob) {
                 }
                 _ => {}
             }
-            (seen, failure) = (now, result);
+            seen = now;
+            failure = result;
         }
         tokio::time::sleep(job.interval).await;
     }

@@ -136,7 +136,8 @@ mod tests {
         let (scanning, scans) = std::sync::mpsc::channel();
         let tasks = [false, true].map(|crashes| {
             let _entered = runtimes.rest.enter();
-            let (scanning, timer) = (scanning.clone(), tokio::time::sleep(Duration::MAX));
+            let scanning = scanning.clone();
+            let timer = tokio::time::sleep(Duration::MAX);
             runtimes.rest.spawn(async move {
                 raft::platform::blocking(|| {
                     let mut timer = std::pin::pin!(timer);

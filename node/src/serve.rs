@@ -154,7 +154,8 @@ async fn connection(shared: Arc<Shared>, io: BoxedIo, info: ConnectionInfo) {
 
 /// Runs the TLS handshake and the requests, then discards what is left of the last one.
 async fn serve(shared: &Shared, io: BoxedIo, info: &ConnectionInfo) {
-    let (from, settings) = (&info.from, &shared.settings);
+    let from = &info.from;
+    let settings = &shared.settings;
     // A child token has its own lock, so polling it does not contend with the other connections.
     let stop = shared.stop.child_token();
     // The handshake's state is large, and boxing it keeps it out of every connection's task.

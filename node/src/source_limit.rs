@@ -63,7 +63,8 @@ mod tests {
     #[test]
     fn each_source_has_its_own_permits() {
         let sources = Arc::new(SourceLimit::default());
-        let (one, other) = (address("192.0.2.1:7"), address("[2001:db8::1]:7"));
+        let one = address("192.0.2.1:7");
+        let other = address("[2001:db8::1]:7");
         let first = sources.try_acquire(one, 2).unwrap();
         let second = sources.try_acquire(one, 2).unwrap();
         assert!(sources.try_acquire(one, 2).is_none());

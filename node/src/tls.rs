@@ -50,7 +50,8 @@ impl Tls {
     /// As [`Self::load`], for another listener.
     pub(crate) fn load_for(profile: Profile, certificate: &Path, key: &Path) -> Result<Arc<Self>, Error> {
         let (config, validity) = read(&profile, certificate, key)?;
-        let (config, validity) = (RwLock::new(config), ValidityInUse::new(certificate, validity));
+        let config = RwLock::new(config);
+        let validity = ValidityInUse::new(certificate, validity);
         Ok(Arc::new(Self { profile, certificate: certificate.to_owned(), key: key.to_owned(), config, validity }))
     }
 
@@ -110,8 +111,10 @@ mod tests {
     #[test]
     fn complete_pair_is_reloaded_and_partial_pair_is_not() {
         let directory = tempfile::tempdir().unwrap();
-        let (certificate, key) = (directory.path().join("tls.crt"), directory.path().join("tls.key"));
-        let (now_ms, day_ms) = (OsWallClock.now_ms(), 24 * 3600 * 1000);
+        let certificate = directory.path().join("tls.crt");
+        let key = directory.path().join("tls.key");
+        let now_ms = OsWallClock.now_ms();
+        let day_ms = 24 * 3600 * 1000;
         let authority = CertificateAuthority::new("test", now_ms - day_ms).unwrap();
         assert!(Tls::load(&certificate, &key).unwrap_err().to_string().contains("tls.crt: No such file"));
         write(&authority, &certificate, &key, now_ms);

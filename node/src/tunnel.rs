@@ -17,7 +17,8 @@ pub(crate) fn is_requested<B>(request: &Request<B>) -> bool {
 /// Returns the response, and the cluster if its secret is valid.
 pub(crate) async fn accept(tunnels: &Tunnels, headers: &HeaderMap) -> (Response<Body>, Option<ClusterId>) {
     let token = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
-    let (cluster, mut response) = (tunnels.authenticate(token.unwrap_or_default()).await, Response::new(Body::empty()));
+    let cluster = tunnels.authenticate(token.unwrap_or_default()).await;
+    let mut response = Response::new(Body::empty());
     let (status, connection) =
         if cluster.is_some() { (StatusCode::SWITCHING_PROTOCOLS, "upgrade") } else { (StatusCode::UNAUTHORIZED, "close") };
     *response.status_mut() = status;

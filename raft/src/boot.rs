@@ -234,7 +234,8 @@ async fn start_on_runtime(boot: Boot, tasks: Arc<Tasks>, admission: Admission) -
         clock.at_ms = platform.wall.now_ms();
     }
     let shared = Arc::new(Shared::new(Parts { directory, settings, platform, log, state, applied, clock, tasks }));
-    let (identity, settings) = (shared.identity, &shared.settings);
+    let identity = shared.identity;
+    let settings = &shared.settings;
     let peers = Arc::new(Peers::new(PeersParts {
         platform: shared.platform.clone(),
         tls: tls.clone(),

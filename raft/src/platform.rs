@@ -240,7 +240,9 @@ mod tests {
             raft: here.clone(),
             rest: here.clone(),
         };
-        let (one, other, later) = (at(7).id(), at(7).id(), at(8).id());
+        let one = at(7).id();
+        let other = at(7).id();
+        let later = at(8).id();
         assert_eq!((one.get_version_num(), one.as_bytes()[..6] == [0, 0, 0, 0, 0, 7]), (7, true));
         assert!(one != other && later > one && later > other);
     }

@@ -139,7 +139,8 @@ impl Received {
 
 impl Drop for TempDirectory {
     fn drop(&mut self) {
-        let (disk, path) = (self.disk.clone(), std::mem::take(&mut self.path));
+        let disk = self.disk.clone();
+        let path = std::mem::take(&mut self.path);
         self.disk.run(Box::new(move || {
             if let Err(error) = disk.remove(&path) {
                 tracing::warn!(%error, "failed to remove an unfinished snapshot");

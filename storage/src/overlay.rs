@@ -155,7 +155,8 @@ impl Overlay {
     }
 
     fn range<'a>(&'a self, range: Range<'a>) -> btree_map::Range<'a, Key<'a>, Option<Bytes>> {
-        let (start, end) = (Included(Key::new(range.start)), range.end.map_or(Unbounded, |end| Excluded(Key::new(end))));
+        let start = Included(Key::new(range.start));
+        let end = range.end.map_or(Unbounded, |end| Excluded(Key::new(end)));
         self.rows.range((start, end))
     }
 

@@ -175,7 +175,8 @@ impl Snapshots {
             return Pending::ready(Err(no_file));
         }
         let path = format!("{}/{file}", directory_path(snapshot.name()));
-        let (disk, held) = (self.0.disk.clone(), snapshot.clone());
+        let disk = self.0.disk.clone();
+        let held = snapshot.clone();
         on_disk(&self.0.disk, move || {
             let bytes = disk.read(&path, offset, max)?.ok_or(no_file);
             drop(held);

@@ -159,7 +159,8 @@ impl State {
             return Err(Error::Refused(format!("the state would go back to index {}", applied.index).into()));
         }
         let mut batch = transaction.to_batch();
-        let (all, deletions) = (batch.len(), batch.changes().filter(|change| matches!(change, Change::Delete { .. })).count());
+        let all = batch.len();
+        let deletions = batch.changes().filter(|change| matches!(change, Change::Delete { .. })).count();
         live.cache.update(&*live.engine, transaction.into_rows(), live.commits() + 1)?;
         batch.put(Family::Meta, APPLIED, &applied.encode());
         if let Some(membership) = &membership {

@@ -143,7 +143,8 @@ pub(crate) fn in_previous(commit: &str) -> Result<Command> {
 pub(crate) fn previous(commit: &str) -> Result<String> {
     ensure!(commit.len() >= 7 && commit.bytes().all(|byte| byte.is_ascii_hexdigit()), "{commit} is no commit ID");
     let directory = cache(&format!("releases/{commit}"));
-    let (source, binary) = (format!("{directory}/source"), format!("{directory}/jeroboam"));
+    let source = format!("{directory}/source");
+    let binary = format!("{directory}/jeroboam");
     if files::exists(&binary) {
         return Ok(binary);
     }
@@ -162,7 +163,8 @@ pub(crate) fn previous(commit: &str) -> Result<String> {
 
 /// Like [`previous`], but in the commit's own release profile, and with the RocksDB and the flags of [`release`].
 pub(crate) fn previous_release(commit: &str) -> Result<String> {
-    let (work, binary) = (cache(&format!("releases/{commit}/optimized")), cache(&format!("releases/{commit}/jeroboam-release")));
+    let work = cache(&format!("releases/{commit}/optimized"));
+    let binary = cache(&format!("releases/{commit}/jeroboam-release"));
     if !files::exists(&binary) {
         extract(commit, &format!("{work}/source"))?;
         let cargo = release(&["build", "--release", "--locked", "--package", "jeroboam", "--bin", "jeroboam", "--target-dir", &work])?;
@@ -203,7 +205,8 @@ mod tests {
 
     #[test]
     fn one_package_gets_the_features_of_the_whole_workspace() {
-        let (all, own) = (tree("--workspace"), tree("--package all-features"));
+        let all = tree("--workspace");
+        let own = tree("--package all-features");
         let missing = Vec::from_iter(all.difference(&own).filter(|line| line.contains(' ') && !line.contains(" (/")));
         assert!(missing.is_empty() && own.is_subset(&all), "add these to tests/all-features/Cargo.toml: {missing:?}");
         assert_eq!(with_all_features(&["test", "-p", "api", "--", "-p"]), ["test", "--package=all-features", "-p", "api", "--", "-p"]);
@@ -214,7 +217,8 @@ mod tests {
 
     #[test]
     fn a_test_build_lints_the_code_outside_its_tests() {
-        let (wrapper, (_directory, work)) = (wrapper_for_tests().unwrap(), files::temporary().unwrap());
+        let wrapper = wrapper_for_tests().unwrap();
+        let (_directory, work) = files::temporary().unwrap();
         let compile = cmd!("sh -c '\"$@\" 2>&1' sh {wrapper} rustc - --test --emit=metadata --out-dir {work} --deny=clippy::unwrap_used");
         let output = compile.input("pub fn first(text: &str) -> char { text.chars().next().unwrap() }".to_owned()).read().unwrap();
         assert!(output.contains("warning: used `unwrap()`"), "{output}");

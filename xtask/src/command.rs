@@ -188,9 +188,11 @@ impl Command {
 
     /// Returns the standard output without its last line break. Standard error is shown only after a failure.
     pub(crate) fn read(self) -> Result<String> {
-        let (mut output, mut errors) = (tempfile::tempfile()?, tempfile::tempfile()?);
+        let mut output = tempfile::tempfile()?;
+        let mut errors = tempfile::tempfile()?;
         let result = self.finish(Some(output.try_clone()?), Some(errors.try_clone()?));
-        let (output, errors) = (contents(&mut output)?, contents(&mut errors)?);
+        let output = contents(&mut output)?;
+        let errors = contents(&mut errors)?;
         match result {
             Ok(()) => Ok(output.strip_suffix('\n').unwrap_or(&output).to_owned()),
             Err(error) => {

@@ -86,7 +86,8 @@ impl Daemon {
             let Some(pid) = self.pid() else { break };
             // The process group, because some have workers. Adopted processes lead none, and some belong to root.
             let kill = |target: &str| cmd!("sh -c 'kill -s $0 -- $1' {signal} {target}");
-            let (group, process) = (format!("-{pid}"), pid.to_string());
+            let group = format!("-{pid}");
+            let process = pid.to_string();
             if !kill(&group).succeeds() && !kill(&process).succeeds() && self.runs() {
                 kill(&process).privileged().quietly()?;
             }
@@ -119,7 +120,8 @@ mod tests {
     #[test]
     fn a_daemon_starts_once_and_a_reused_pid_is_not_signalled() {
         let (_directory, path) = files::temporary().unwrap();
-        let (daemon, stale) = (Daemon::new(&path, "sleeper"), Daemon::new(&path, "stale"));
+        let daemon = Daemon::new(&path, "sleeper");
+        let stale = Daemon::new(&path, "stale");
         let pid = daemon.start(cmd!("sleep 60")).unwrap().pid().unwrap();
         assert_eq!(daemon.start(cmd!("sleep 60")).unwrap().pid(), Some(pid));
         stale.adopt(pid).unwrap();

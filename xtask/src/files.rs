@@ -180,7 +180,8 @@ mod tests {
     #[test]
     fn writing_leaves_other_hard_links_alone() {
         let (_directory, path) = temporary().unwrap();
-        let (original, variant) = (format!("{path}/new/a"), format!("{path}/b"));
+        let original = format!("{path}/new/a");
+        let variant = format!("{path}/b");
         write(&original, "old").unwrap();
         fs::hard_link(&original, &variant).unwrap();
         write(&variant, "new").unwrap();

@@ -67,7 +67,8 @@ pub(crate) fn debian(packages: &[&str]) -> Result<()> {
     }
     say!("installing {names} (apt-get)");
     // Servers that only tests start must not be left running as services of the system. Docker's is started on demand.
-    let (policy, mut _policy) = ("/usr/sbin/policy-rc.d", Cleanup::default());
+    let policy = "/usr/sbin/policy-rc.d";
+    let mut _policy = Cleanup::default();
     if !files::exists(policy) {
         _policy = Cleanup::new(|| cmd!("rm -f {policy}").privileged().quietly());
         cmd!("sh -c 'cat >$0 && chmod 755 $0' {policy}").input("#!/bin/sh\nexit 101\n").privileged().quietly()?;
@@ -162,7 +163,8 @@ pub(crate) fn conda_installer() -> Option<String> {
 
 /// A conda environment in the cache with these packages of conda-forge.
 pub(crate) fn conda(name: &str, packages: &[&str]) -> Result<String> {
-    let (directory, names) = (cache(name), packages.join(" "));
+    let directory = cache(name);
+    let names = packages.join(" ");
     once(&directory, &names, || {
         let Some(installer) = conda_installer() else {
             skip!(
@@ -205,7 +207,8 @@ pub(crate) fn architecture() -> Result<String> {
 
 /// A disk that fills up in the middle of a build or a test causes misleading errors.
 pub(crate) fn check_free_space() -> Result<()> {
-    let (directory, needed) = (cache(""), 6);
+    let directory = cache("");
+    let needed = 6;
     let disk = rustix::fs::statvfs(&directory)?;
     let free = (disk.f_bavail * disk.f_frsize) >> 30;
     ensure!(free >= needed, "{directory} has {free} GiB free and needs {needed}, or 25 from nothing; free some, or set JEROBOAM_CACHE");

@@ -22,7 +22,8 @@ pub(crate) fn kit_variables() -> Variables {
 
 /// Writes the configuration of members behind a test Keystone, which ends with `further`, and returns its path. `password` lies beside it.
 pub(crate) fn configure(directory: &str, keystone: &str, further: &str) -> Result<String> {
-    let (config, password) = (format!("{directory}/jeroboam.toml"), format!("{directory}/password"));
+    let config = format!("{directory}/jeroboam.toml");
+    let password = format!("{directory}/password");
     files::write(&password, PASSWORD)?;
     files::write(&config, files::template("keystone-members.toml", &[("keystone", keystone), ("password_file", &password)])? + further)?;
     Ok(config)
@@ -30,7 +31,8 @@ pub(crate) fn configure(directory: &str, keystone: &str, further: &str) -> Resul
 
 /// Starts the kit's Heat, whose Kubernetes stacks have an API, and returns the members' settings for it.
 pub(crate) fn start_fake_heat(directory: &str) -> Result<Value> {
-    let (testkit, requests) = (testkit(), format!("{}\n\"boot-stacks\"", json!({"mock": directory})));
+    let testkit = testkit();
+    let requests = format!("{}\n\"boot-stacks\"", json!({"mock": directory}));
     let response = || Ok(serde_json::from_str::<Value>(&files::read(&format!("{directory}/fake-heat.log"))?)?);
     let daemon = Daemon::new(directory, "fake-heat");
     daemon.start(cmd!("bash -c 'exec \"$0\" <<<\"$1\"' {testkit} {requests}"))?.wait(30, || response().map(drop))?;
@@ -47,8 +49,11 @@ pub(crate) fn start(binary: &str, directory: &str, ports: [u16; 3], mut group: V
     let addresses = |port: u16| {
         Value::from_iter(listeners.clone().map(|(name, offset)| (format!("{name}.listen"), format!("127.0.0.1:{}", port + offset))))
     };
-    (group["binary"], group["directory"], group["members"]) = (json!(binary), json!(directory), json!(ports.map(addresses)));
-    let (testkit, requests) = (testkit(), format!("{}\n\"start-detached\"\n", json!({ "group": group })));
+    group["binary"] = json!(binary);
+    group["directory"] = json!(directory);
+    group["members"] = json!(ports.map(addresses));
+    let testkit = testkit();
+    let requests = format!("{}\n\"start-detached\"\n", json!({ "group": group }));
     for line in cmd!("setsid --wait {testkit}").input(requests).read()?.lines() {
         let response: Value = serde_json::from_str(line)?;
         if let Some(error) = response["error"].as_str() {

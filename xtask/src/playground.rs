@@ -16,7 +16,8 @@ fn directory() -> String {
 }
 
 pub(crate) fn up() -> Result<()> {
-    let (run, jeroboam) = (directory(), cargo::program("jeroboam"));
+    let run = directory();
+    let jeroboam = cargo::program("jeroboam");
     docker::up()?.cancel();
     cargo::build(&["jeroboam", "testkit"])?;
     // The user may have edited the tokens.
@@ -41,7 +42,8 @@ pub(crate) fn up() -> Result<()> {
 }
 
 pub(crate) fn down() -> Result<()> {
-    let (run, jeroboam) = (directory(), cargo::program("jeroboam"));
+    let run = directory();
+    let jeroboam = cargo::program("jeroboam");
     if !files::exists(&run) {
         say!("down: nothing runs");
         return docker::down();

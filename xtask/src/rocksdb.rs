@@ -80,7 +80,9 @@ fn compile(directory: &str, flags: &str) -> Result<()> {
         let package = metadata["packages"].as_array().into_iter().flatten().find(|package| package["name"] == name);
         package.and_then(|package| package["manifest_path"].as_str()?.strip_suffix("/Cargo.toml")).context(format!("Cargo lacks {name}"))
     };
-    let (rocksdb, lz4, (_work, work)) = (sources_of("librocksdb-sys")?, sources_of("lz4-sys")?, files::temporary()?);
+    let rocksdb = sources_of("librocksdb-sys")?;
+    let lz4 = sources_of("lz4-sys")?;
+    let (_work, work) = files::temporary()?;
     // The crate has its own version of this generated file.
     let list = files::read(&format!("{rocksdb}/rocksdb_lib_sources.txt"))?.replace("util/build_version.cc", "") + " build_version.cc";
     let includes = Vec::from_iter(list.split_whitespace().map(|name| format!("#include \"{name}\"\n")));

@@ -69,7 +69,8 @@ mod tests {
     #[test]
     fn another_checkout_compiles_exactly_the_files_that_differ() {
         let (_directory, base) = files::temporary().unwrap();
-        let (record, old) = (format!("{base}/record"), SystemTime::UNIX_EPOCH + Duration::from_secs(1000));
+        let record = format!("{base}/record");
+        let old = SystemTime::UNIX_EPOCH + Duration::from_secs(1000);
         let names = ["same.rs", "changed.rs", "page.md", "includes.rs"];
         let open = |root: &str, name: &str| File::open(format!("{base}/{root}/{name}")).unwrap();
         let set_times = |root, time| names.iter().for_each(|name| open(root, name).set_modified(time).unwrap());

@@ -88,7 +88,8 @@ impl Steps {
         }
         checkpoint.map(|checkpoint| checkpoint.forget(name)).transpose()?;
         let allows_skips = skips::are_allowed()?;
-        let (path, began) = (format!("{}/{}.log", self.logs, name.replace(' ', "-")), Instant::now());
+        let path = format!("{}/{}.log", self.logs, name.replace(' ', "-"));
+        let began = Instant::now();
         files::write(&path, "")?;
         let verbose = files::variable("VERBOSE").is_some();
         let follower = verbose.then(|| cmd!("tail -n +1 -f {path}").spawn(None, None)).transpose()?;
@@ -105,7 +106,8 @@ impl Steps {
         if let Some(mut follower) = follower {
             follower.kill().and_then(|()| follower.wait())?;
         }
-        let (seconds, log) = (began.elapsed().as_secs(), files::read(&path)?);
+        let seconds = began.elapsed().as_secs();
+        let log = files::read(&path)?;
         let unexpected = skips::unexpected(self.expected_skips, &log);
         checkpoint.filter(|_| status == 0 && unexpected.is_none()).map(|checkpoint| checkpoint.record(name, &log)).transpose()?;
         let mut tally = self.tally();
@@ -187,7 +189,8 @@ pub(crate) fn in_parallel<T: Sync>(
     log: impl Fn(&T) -> String + Sync,
     work: impl Fn(&T) -> Result<()> + Sync,
 ) -> Vec<Result<()>> {
-    let (next, results) = (Mutex::new(items.iter().enumerate()), Mutex::new(BTreeMap::new()));
+    let next = Mutex::new(items.iter().enumerate());
+    let results = Mutex::new(BTreeMap::new());
     let logged = |item: &T| {
         files::write(&log(item), "")?;
         log::redirected(File::options().append(true).open(log(item))?, || work(item))
@@ -246,7 +249,8 @@ mod tests {
         let edit = |text: &str| files::write(&format!("{base}/checkout/file"), text);
         edit("first").and_then(|()| cmd!("git init -q {base}/checkout").quietly()).unwrap();
         let run = |failing: &str, selection: &[&str]| {
-            let ((_logs, steps), mut ran) = (steps(), String::new());
+            let (_logs, steps) = steps();
+            let mut ran = String::new();
             let steps = steps.resuming(Checkpoint::new(format!("{base}/passed"), format!("{base}/checkout")).unwrap());
             let mut work = |name| {
                 ran += name;

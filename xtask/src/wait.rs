@@ -43,7 +43,8 @@ pub(crate) fn until<T>(condition: &str, seconds: u64, mut attempt: impl FnMut() 
 
 /// Polls, less and less often, until `check` returns a value or an error. Returns `None` after `seconds`.
 pub(crate) fn poll<T>(seconds: u64, longest_pause: Duration, mut check: impl FnMut() -> Result<Option<T>>) -> Result<Option<T>> {
-    let (deadline, mut pause) = (Instant::now() + Duration::from_secs(seconds), longest_pause / 32);
+    let deadline = Instant::now() + Duration::from_secs(seconds);
+    let mut pause = longest_pause / 32;
     loop {
         check_interrupt()?;
         let found = check()?;

@@ -79,7 +79,8 @@ fn is_upgradable(call: &Call<'_>, view: &dyn View, cluster: &Cluster, to: &Templ
 async fn response(call: &Call<'_>, view: &(dyn View + Sync)) -> Result<FleetResponse, Error> {
     let (entry, to) = entry(call, view)?;
     let fleet = entry.fleet.as_ref().ok_or_else(|| Error::missing("this template has no fleet upgrade"))?;
-    let (mut waiting, wall_ms) = (BTreeMap::new(), call.app.handle.platform().wall.now_ms());
+    let mut waiting = BTreeMap::new();
+    let wall_ms = call.app.handle.platform().wall.now_ms();
     for id in fleet::clusters(view, &entry)?.into_iter().filter(|id| fleet.running().all(|member| member.cluster != *id)) {
         let Some(cluster) = cluster::query::by_id(view, id)? else { continue };
         let reason = match fleet::eligibility(view, &entry, &cluster, wall_ms)? {
@@ -142,7 +143,8 @@ pub(crate) async fn start(call: &Call<'_>) -> Result<Reply<FleetResponse>, Error
     let unknown = || {
         Error::invalid(format!("the successor's version is unknown; give its image the property kube_version, or it the label {KUBE_TAG}"))
     };
-    let (kube_version, resolved_image) = (version.ok_or_else(unknown)?.to_string(), facts.ids.image);
+    let kube_version = version.ok_or_else(unknown)?.to_string();
+    let resolved_image = facts.ids.image;
     let command = FleetSet { template: entry.template, expected_revision: entry.revision, limits, resolved_image, kube_version };
     let applied = call.write(Command::FleetSet(command)).await?;
     Ok(Reply::json(&response(call, &*call.read_after(applied.index).await?.view).await?)?.replayed(applied.replayed))

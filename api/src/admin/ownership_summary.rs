@@ -82,7 +82,8 @@ fn describe(view: &dyn View, cluster: Cluster) -> Result<Listed, Fault> {
 pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Summary>, Error> {
     call.allow(RULE)?;
     let reading = call.read().await?;
-    let (mut total, mut listed) = (0, Vec::new());
+    let mut total = 0;
+    let mut listed = Vec::new();
     let mut counts: BTreeMap<(Option<u64>, Condition), u64> = BTreeMap::new();
     let mut page = Page::first(BATCH_SIZE);
     let step = || {

@@ -176,7 +176,8 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Planned>, Error> {
         let text = call.query.get(name);
         text.map(|text| super::number(name, text)).transpose()
     };
-    let (without, drain) = (number("without")?, number("drain")?);
+    let without = number("without")?;
+    let drain = number("drain")?;
     let (question, member) = match (call.query.get("goal"), without, drain) {
         (None | Some("now"), None, None) => (Question::Now, 0),
         (Some("even"), None, None) => (Question::Even, 0),

@@ -85,11 +85,13 @@ fn bed() -> Bed {
 
 fn bed_with(settings: Settings) -> Bed {
     let (mut cloud, mut alice) = (Cloud::default(), cloud::describe_token("alice", cloud::Scope::Project("p"), &["member"]));
-    (alice["issued_at"], alice["expires_at"]) = ("1970-01-01T00:00:00.000000Z".into(), "1970-01-01T01:00:00.000000Z".into());
+    alice["issued_at"] = "1970-01-01T00:00:00.000000Z".into();
+    alice["expires_at"] = "1970-01-01T01:00:00.000000Z".into();
     cloud.identity.add_token("alice", alice);
     cloud.add_user("jeroboam", cloud::PROJECT, &["service"]);
     let scripted = Arc::new(Scripted { cloud: cloud.into(), ..Scripted::default() });
-    let (user, scope) = (User::Id("jeroboam".to_owned()), Scope::Project(cloud::PROJECT.to_owned()));
+    let user = User::Id("jeroboam".to_owned());
+    let scope = Scope::Project(cloud::PROJECT.to_owned());
     let credentials = Credentials::Password { user, password: Secret::new(cloud::PASSWORD), scope };
     let session = Session::new("http://keystone:5000/identity/v3", credentials, scripted.clone());
     let clock = Arc::new(Clock::default());

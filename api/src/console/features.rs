@@ -40,8 +40,10 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
     require_enabled(call)?;
     let (cluster, view) = readable(call, call.param(0)).await?;
     let template = template::query::by_id(&*view, cluster.template_id)?.unwrap_or_default().spec;
-    let (driver, subject) = (driver::capabilities(call, &cluster.driver), Subject { cluster: &cluster.wanted, template: &template });
-    let (is_changeable, is_kubernetes) = (cluster.status().changeable(), cluster.coe == "kubernetes");
+    let driver = driver::capabilities(call, &cluster.driver);
+    let subject = Subject { cluster: &cluster.wanted, template: &template };
+    let is_changeable = cluster.status().changeable();
+    let is_kubernetes = cluster.coe == "kubernetes";
     // Changes of size are queued behind a running update.
     let is_running = is_changeable || cluster.status() == Status::UpdateInProgress;
     let takes_changes = is_changeable && cluster.permits(Need::Whole);

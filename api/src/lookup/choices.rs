@@ -85,7 +85,9 @@ impl Kind {
     }
 
     fn choice(self, row: &Value, all: &[&Value]) -> Option<Choice> {
-        let (id, name, mut facts) = (text(row, "id"), text(row, "name"), self.facts(row)?);
+        let id = text(row, "id");
+        let name = text(row, "name");
+        let mut facts = self.facts(row)?;
         let is_unique = all.iter().filter(|other| text(other, "name") == name).count() == 1;
         if let Some(name) = name.filter(|_| !is_unique) {
             facts.insert(0, name.to_owned());

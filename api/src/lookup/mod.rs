@@ -145,7 +145,8 @@ impl Lookups {
     /// Deletes a user's application credential. Returns `None` unless it is known to be gone.
     pub(crate) async fn delete_credential(&self, requester: Requester<'_>, user: &str, id: &str) -> Option<()> {
         let until = requester.2.min(Instant::now() + self.settings.wait);
-        let (_permit, session) = (self.permit(until).await.ok()?, self.session(requester, until).await.ok()?);
+        let _permit = self.permit(until).await.ok()?;
+        let session = self.session(requester, until).await.ok()?;
         timeout_at(until, keystone::delete_application_credential(&session, user, id)).await.ok()?.ok()
     }
 

@@ -161,8 +161,8 @@ impl Reference<'_> {
                 .into(),
             Self::Image(ident) => {
                 let resolved = |image: glance::Image| {
-                    let (kube_version, has_keepalived) =
-                        (image.kube_version.as_deref().and_then(KubeVersion::parse), image.has_keepalived());
+                    let kube_version = image.kube_version.as_deref().and_then(KubeVersion::parse);
+                    let has_keepalived = image.has_keepalived();
                     image.os_distro.filter(|distro| !distro.is_empty()).map(|distro| Resolved::Image {
                         id: image.id,
                         distro,

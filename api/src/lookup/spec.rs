@@ -43,10 +43,13 @@ impl Facts {
     fn of(references: &[Reference<'_>], results: Vec<Resolved>, flavors: (Option<&str>, Option<&str>)) -> Self {
         let mut facts = Self::default();
         for (reference, resolved) in references.iter().zip(results) {
-            let (ids, id) = (&mut facts.ids, resolved.id());
+            let ids = &mut facts.ids;
+            let id = resolved.id();
             match (*reference, resolved) {
                 (Reference::Image(_), Resolved::Image { kube_version, has_keepalived, .. }) => {
-                    (ids.image, facts.kube_version, facts.lacks_keepalived) = (id, kube_version, !has_keepalived);
+                    ids.image = id;
+                    facts.kube_version = kube_version;
+                    facts.lacks_keepalived = !has_keepalived;
                 }
                 (Reference::FixedSubnet(_), Resolved::Network { range, .. }) => (ids.fixed_subnet, facts.subnet) = (id, range),
                 (Reference::FixedNetwork(_), _) => ids.fixed_network = id,

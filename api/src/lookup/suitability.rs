@@ -105,12 +105,14 @@ impl<'a> Survey<'a> {
         let is_on = |settings: &super::Settings| settings.check_cloud && settings.services.contains(&Service::Neutron);
         let Some(lookups) = call.app.settings.lookups.as_ref().filter(|lookups| is_on(&lookups.settings)) else { return Ok(None) };
         let until = Instant::now() + lookups.settings.wait.min(call.deadline.saturating_duration_since(Instant::now()) / 2);
-        let (permit, session) = (lookups.permit(until).await?, lookups.session(call.requester(), until).await?);
+        let permit = lookups.permit(until).await?;
+        let session = lookups.session(call.requester(), until).await?;
         // This catalog does not describe the driver's cloud.
         if session.lacks(Target::NEUTRON).await {
             return Ok(None);
         }
-        let (ids, has_default_policy) = (ids.cloned().unwrap_or_default(), lookups.settings.default_port_policy);
+        let ids = ids.cloned().unwrap_or_default();
+        let has_default_policy = lookups.settings.default_port_policy;
         Ok(Some(Self { session, project, subject, ids, ranges, has_default_policy, subnets: OnceCell::new(), until, _permit: permit }))
     }
 
@@ -145,7 +147,8 @@ impl<'a> Survey<'a> {
     }
 
     async fn room(&self, nodes: u32) -> Option<String> {
-        let (cluster, range) = (self.subject.cluster, self.range_of_nodes().await?);
+        let cluster = self.subject.cluster;
+        let range = self.range_of_nodes().await?;
         let size = match cluster.fixed_network {
             Some(_) => pool_size(self.fixed_subnet().await?.ok()?)?,
             // Without those of the network, the broadcast, the router and DHCP.
@@ -217,7 +220,8 @@ impl<'a> Survey<'a> {
         if self.session.lacks(Target::OCTAVIA).await {
             return Some("master_lb_enabled needs Octavia, which this cloud lacks; set the label master_lb_type=keepalived".to_owned());
         }
-        let (wanted, listed) = (self.label(OCTAVIA_PROVIDER)?, Collection::PROVIDERS.list(&self.session, &[]).await.ok()?);
+        let wanted = self.label(OCTAVIA_PROVIDER)?;
+        let listed = Collection::PROVIDERS.list(&self.session, &[]).await.ok()?;
         let names = Vec::from_iter(listed.iter().filter_map(|provider| provider["name"].as_str()));
         (!names.is_empty() && !names.contains(&wanted))
             .then(|| OCTAVIA_PROVIDER.invalid(format_args!("one of this cloud's: {}", names.join(", "))).to_string())
@@ -235,7 +239,8 @@ impl<'a> Survey<'a> {
     async fn network(&self) -> Option<String> {
         let id = self.ids.fixed_network.as_ref().filter(|_| self.has_default_policy)?;
         let network = Collection::NETWORKS.show(&self.session, id, "").await.ok()??;
-        let (is_own, uses_keepalived) = (self.owns(&network)?, labels::uses_keepalived(self.subject.cluster));
+        let is_own = self.owns(&network)?;
+        let uses_keepalived = labels::uses_keepalived(self.subject.cluster);
         let problem = match (network["port_security_enabled"] != false, PORT_SECURITY.is_on(&self.subject.cluster.labels)) {
             _ if is_own => return None,
             _ if network["shared"] == false => "is not shared",
@@ -251,7 +256,8 @@ impl<'a> Survey<'a> {
     }
 
     async fn fixed_ip(&self) -> Option<String> {
-        let (address, network) = (self.label(API_SERVER_FIXED_IP)?, self.ids.fixed_network.as_deref()?);
+        let address = self.label(API_SERVER_FIXED_IP)?;
+        let network = self.ids.fixed_network.as_deref()?;
         let subnet = self.fixed_subnet().await?.ok()?;
         let query = [("network_id", network), ("fixed_ips", &format!("ip_address={address}"))];
         let is_taken = subnet["gateway_ip"] == address || !Collection::PORTS.list(&self.session, &query).await.ok()?.is_empty();
@@ -261,7 +267,8 @@ impl<'a> Survey<'a> {
     async fn floating_ip(&self) -> Option<String> {
         // The user's own router may lead to any external network.
         let uses_external = self.subject.cluster.fixed_network.is_none() || self.subject.cluster.floating_ip_enabled;
-        let (address, external) = (self.label(API_SERVER_FLOATING_IP)?, self.ids.external_network.as_ref().filter(|_| uses_external)?);
+        let address = self.label(API_SERVER_FLOATING_IP)?;
+        let external = self.ids.external_network.as_ref().filter(|_| uses_external)?;
         let found = Collection::FLOATING_IPS.with(&self.session, "floating_ip_address", address).await.ok()?;
         (found.first()?["floating_network_id"].as_str()? != external)
             .then(|| API_SERVER_FLOATING_IP.invalid("an address of the template's external network").to_string())

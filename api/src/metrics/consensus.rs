@@ -75,7 +75,8 @@ fn durations(out: &mut Families<'_>, status: &Status) -> fmt::Result {
         out.gauge(New(name), help, value.as_secs_f64())?;
         out.gauge(Bare(released), help, u64::try_from(value.as_millis()).unwrap_or(u64::MAX))?;
     }
-    let (help, micros) = ("Total time from submitting a batch of entries until it was flushed.", status.counters.flush_micros);
+    let help = "Total time from submitting a batch of entries until it was flushed.";
+    let micros = status.counters.flush_micros;
     out.counter(New("raft_flush_seconds"), help, Duration::from_micros(micros).as_secs_f64())?;
     out.counter(Bare("raft_flush_microseconds"), help, micros)
 }

@@ -207,7 +207,8 @@ fn responses(route: &Route, routes: &[Route], generator: &mut SchemaGenerator) -
 
 /// Returns the response object of one status, which may have any of these bodies.
 fn response(alternatives: &[Declared], generator: &mut SchemaGenerator) -> Value {
-    let (mut content, mut schemas) = (Map::new(), Vec::new());
+    let mut content = Map::new();
+    let mut schemas = Vec::new();
     for alternative in alternatives {
         match alternative.content {
             Content::None => {}

@@ -51,7 +51,8 @@ pub(crate) fn find(call: &Call<'_>, view: &dyn View, name: &str) -> Result<Templ
 /// `GET /v1/catalog`
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Catalog>, Error> {
     let scope = call.allow_scoped("clustertemplate:get_all", "clustertemplate:get_all_all_projects")?;
-    let (view, mut catalog) = (call.read().await?.view, Vec::new());
+    let view = call.read().await?.view;
+    let mut catalog = Vec::new();
     for entry in catalog::entries(&*view)? {
         let visible = template::query::by_id(&*view, entry.template)?.filter(|template| template::query::visible(template, scope));
         catalog.extend(visible.map(|template| response(template, &entry)));
@@ -60,7 +61,8 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Catalog>, Error> {
 }
 
 fn read(fields: &mut Fields) -> (Support, Option<String>) {
-    let (is_present, state) = (fields.has("state"), fields.choice("state", &STATES.map(Support::word)));
+    let is_present = fields.has("state");
+    let state = fields.choice("state", &STATES.map(Support::word));
     let state = fields.mandatory("state", state, is_present);
     (STATES.into_iter().find(|known| known.word() == state).unwrap_or_default(), fields.optional_text("successor"))
 }
@@ -77,7 +79,8 @@ pub(crate) async fn set(call: &Call<'_>) -> Result<Reply<EntryResponse>, Error> 
     let (support, successor) = read(&mut fields);
     fields.finish()?;
     let view = call.read_newest().await?.view;
-    let (template, support) = (find(call, &*view, call.param(0))?, support.into());
+    let template = find(call, &*view, call.param(0))?;
+    let support = support.into();
     let successor = successor.map(|name| find(call, &*view, &name)).transpose()?.map(|successor| successor.id);
     drop(view);
     let applied = call.write(Command::CatalogSet(CatalogSet { template: template.id, support, successor })).await?;

@@ -50,7 +50,8 @@ pub(crate) struct Snapshots {
 
 impl From<Snapshot> for SnapshotResponse {
     fn from(snapshot: Snapshot) -> Self {
-        let (status, trigger) = (snapshot.state().word(), snapshot.trigger().word());
+        let status = snapshot.state().word();
+        let trigger = snapshot.trigger().word();
         let (size, coe_version) = snapshot.contents.map(|contents| (contents.bytes, contents.kube_version)).unzip();
         Self {
             uuid: snapshot.id.uuid(),

@@ -35,7 +35,8 @@ pub(super) async fn check(call: &Call<'_>, method: &Method) -> Result<(), Error>
         return Ok(());
     }
     // A stale state might not know the trust yet.
-    let (view, mut page) = (call.read_newest().await?.view, Page::first(PAGE));
+    let view = call.read_newest().await?.view;
+    let mut page = Page::first(PAGE);
     let search = || {
         let clusters = cluster::query::list(&*view, call.own_scope(), &page)?;
         page.after = clusters.last().map(|cluster| cluster.serial);

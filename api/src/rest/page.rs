@@ -266,10 +266,14 @@ impl Pager {
         keep: impl Fn(&R) -> bool,
         next: impl Fn(Option<&Position>, usize) -> Result<Vec<R>, Fault>,
     ) -> Result<Vec<R>, Error> {
-        let (mut rows, mut bytes, mut last_read, mut filtered) = (Vec::new(), 0, None, false);
+        let mut rows = Vec::new();
+        let mut bytes = 0;
+        let mut last_read = None;
+        let mut filtered = false;
         let start = self.start(marker);
         let step = || {
-            let (had, missing) = (rows.len(), self.limit - rows.len());
+            let had = rows.len();
+            let missing = self.limit - rows.len();
             let size = if last_read.is_none() { FIRST_BATCH_SIZE } else { BATCH_SIZE };
             let wanted = if filtered { size } else { size.min(missing) };
             let mut batch = next(last_read.as_ref().or(start.as_ref()), wanted)?;
@@ -307,7 +311,8 @@ impl Pager {
         let step = || {
             let rows = fetch(&page)?;
             let done = rows.len() < page.limit;
-            (page.after, page.limit) = (rows.last().map(Row::serial), BATCH_SIZE);
+            page.after = rows.last().map(Row::serial);
+            page.limit = BATCH_SIZE;
             self.charge_passed(rows.iter().map(R::encoded_len).sum())?;
             for row in rows.into_iter().filter(&keep) {
                 let position = self.position_of(&row);

@@ -63,7 +63,8 @@ pub(crate) fn decoded(text: &str, plus: bool) -> Option<String> {
     while let Some(byte) = rest.next() {
         match byte {
             b'%' => {
-                let (high, low) = (hex(rest.next()?)?, hex(rest.next()?)?);
+                let high = hex(rest.next()?)?;
+                let low = hex(rest.next()?)?;
                 bytes.push(high << 4 | low);
             }
             b'+' if plus => bytes.push(b' '),

@@ -96,7 +96,8 @@ pub(crate) async fn answer(app: Arc<Shared>, matched: Result<Matched, Error>, re
 
 /// Returns the UUID of a new request ID, and the request's span. Probes and scrapes would crowd out the other traces, and get none.
 fn start_span(app: &Shared, parts: &Parts, matched: Option<&Matched>) -> (Uuid, Span) {
-    let (random, route) = (app.handle.platform().rng.uuid(), matched.map(|matched| matched.route));
+    let random = app.handle.platform().rng.uuid();
+    let route = matched.map(|matched| matched.route);
     if route.is_some_and(|route| matches!(route.form, Form::Public | Form::PublicVersioned)) {
         return (random, Span::default());
     }

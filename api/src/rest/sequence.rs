@@ -67,7 +67,8 @@ struct Plans {
 
 impl Plans {
     fn summarize(&mut self, response: &Json) -> DryRunResult {
-        let (mut result, cluster) = (DryRunResult::default(), response["cluster"]["uuid"].to_string());
+        let mut result = DryRunResult::default();
+        let cluster = response["cluster"]["uuid"].to_string();
         if self.upgraded.contains(&cluster) {
             return result;
         }
@@ -115,8 +116,11 @@ pub(crate) async fn run(call: &Call<'_>) -> Result<Reply<DryRuns>, Error> {
     let mut fields = call.fields()?;
     let steps = read(&mut fields);
     fields.finish()?;
-    let (Reading { view, mut index, age }, limit) = (call.read_newest().await?, Instant::now() + TIME_LIMIT);
-    let (mut state, mut plans, mut results) = (Arc::new(Overlay::new(view)), Plans::default(), Vec::new());
+    let Reading { view, mut index, age } = call.read_newest().await?;
+    let limit = Instant::now() + TIME_LIMIT;
+    let mut state = Arc::new(Overlay::new(view));
+    let mut plans = Plans::default();
+    let mut results = Vec::new();
     for step in steps {
         await_turn(call, limit).await?;
         let assumed = Arc::new(Assumed::new(Reading { view: Arc::clone(&state) as SharedView, index, age }));

@@ -61,7 +61,8 @@ impl Version {
             return Ok(MAX);
         }
         let (major, minor) = asked.split_once('.').ok_or_else(unreadable)?;
-        let (major, minor) = (number(major).ok_or_else(unreadable)?, number(minor).ok_or_else(unreadable)?);
+        let major = number(major).ok_or_else(unreadable)?;
+        let minor = number(minor).ok_or_else(unreadable)?;
         if !NAMES.contains(&name) {
             return Err(unreadable());
         }

@@ -175,7 +175,8 @@ async fn no_route_grows_a_cluster_beyond_its_pod_range() {
     let server = server().await;
     let fields = json!({"labels": {"flannel_network_cidr": "10.100.0.0/22"}});
     let cluster = complete(&server, &json!({}), &fields).await;
-    let (resize, groups) = (format!("{cluster}/actions/resize"), format!("{cluster}/nodegroups"));
+    let resize = format!("{cluster}/actions/resize");
+    let groups = format!("{cluster}/nodegroups");
     refused(post(&server, &resize, r#"{"node_count": 4}"#).await, "4 of the 5 nodes");
     refused(server.patch(&cluster, r#"[{"op": "replace", "path": "/node_count", "value": 4}]"#).send().await, "4 of the 5 nodes");
     refused(post(&server, &groups, r#"{"name": "g", "node_count": 3}"#).await, "4 of the 5 nodes");

@@ -45,7 +45,8 @@ impl Site {
         owner::start(&server);
         let template = json!({"name": "t", "coe": "kubernetes", "image_id": "atomic", "driver": "openstack"}).to_string();
         let template = server.post("/v1/clustertemplates", &template).as_("other").at("latest").send().await.is(201).json();
-        let (mut cloud, now) = (Cloud::with_all_services(), Duration::from_millis(server.handle.platform().wall.now_ms()));
+        let mut cloud = Cloud::with_all_services();
+        let now = Duration::from_millis(server.handle.platform().wall.now_ms());
         cloud.add_test_resources();
         let mut magnum = MagnumCluster::create(&mut cloud, ["atomic", "m1.small"], now).unwrap();
         for is_master in [true, true, true, false, false] {
@@ -65,7 +66,8 @@ impl Site {
 
     /// Fails if the response has a line of a private key.
     async fn send(&self, request: RequestBuilder<'_>) -> Answer {
-        let (answer, MagnumCluster { ca, etcd, front_proxy, accounts, .. }) = (request.at("latest").send().await, &self.magnum);
+        let answer = request.at("latest").send().await;
+        let MagnumCluster { ca, etcd, front_proxy, accounts, .. } = &self.magnum;
         let mut lines = [ca, etcd, front_proxy, accounts].into_iter().flat_map(|authority| authority.key.lines().skip(1).take(1));
         assert!(lines.all(|line| !answer.text.contains(line)), "{}", answer.text);
         answer
@@ -81,7 +83,8 @@ impl Site {
 
     /// A cluster gets its owner a moment after its import.
     async fn advance(&self, stage: &str) -> Answer {
-        let (body, deadline) = (json!({"stage": stage}).to_string(), soon());
+        let body = json!({"stage": stage}).to_string();
+        let deadline = soon();
         loop {
             let answer = self.send(self.server.post(ADOPTION, &body).as_("admin")).await;
             if !answer.text.contains("no owner yet") || tokio::time::Instant::now() > deadline {
@@ -130,7 +133,8 @@ fn replace(path: &str, value: impl Into<Value>) -> Value {
 #[tokio::test]
 async fn only_administrators_adopt() {
     let site = Site::new().await;
-    let (server, request) = (&site.server, site.request().to_string());
+    let server = &site.server;
+    let request = site.request().to_string();
     for token in ["other", "member", "reader"] {
         server.post(IMPORT, &request).as_(token).send().await.is(403);
     }
@@ -159,7 +163,8 @@ async fn a_dry_run_stores_nothing() {
 async fn a_held_cluster_keeps_its_identity_and_its_ca() {
     let mut site = Site::new().await;
     site.magnum.ca = Authority::generate("shop", Duration::from_millis(site.server.handle.platform().wall.now_ms()), true).unwrap();
-    let (request, magnum) = (site.request(), &site.magnum);
+    let request = site.request();
+    let magnum = &site.magnum;
     let held = site.import(&request).await.is(200).json();
     assert_eq!(held["node_counts"], json!({"default-master": 3, "default-worker": 2}));
     assert_eq!(held["servers"], Value::from_iter(magnum.machines.iter().map(|machine| machine.server.clone())));
@@ -184,7 +189,8 @@ async fn a_held_cluster_keeps_its_identity_and_its_ca() {
     let csr = json!({"cluster_uuid": MagnumCluster::UUID, "csr": include_str!("request.pem")}).to_string();
     let signed = site.send(site.server.post("/v1/certificates", &csr).as_("other")).await.is(201).json();
     let [signed, ca] = [signed["pem"].as_str().unwrap(), &magnum.ca.certificate].map(|pem| parse_x509_pem(pem.as_bytes()).unwrap().1);
-    let (signed, ca) = (signed.parse_x509().unwrap(), ca.parse_x509().unwrap());
+    let signed = signed.parse_x509().unwrap();
+    let ca = ca.parse_x509().unwrap();
     assert_eq!(signed.issuer().as_raw(), ca.subject().as_raw());
     signed.verify_signature(Some(ca.public_key())).unwrap();
 }
@@ -204,7 +210,8 @@ async fn only_the_records_of_a_held_cluster_are_replaced() {
 #[tokio::test]
 async fn invalid_clusters_are_refused_with_the_reason_and_without_their_keys() {
     let site = Site::new().await;
-    let (magnum, other) = (&site.magnum, "27e3153e-d5bf-4b7e-b517-fb518e17f34c");
+    let magnum = &site.magnum;
+    let other = "27e3153e-d5bf-4b7e-b517-fb518e17f34c";
     let described = |pointer: &str, value: Value| json!(with(magnum.description(), &format!("/servers{pointer}"), value).to_string());
     for (pointer, value, reason) in [
         ("/uuid", json!("shop"), "uuid must be a UUID"),

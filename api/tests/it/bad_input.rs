@@ -244,7 +244,8 @@ async fn bad_bodies_on_every_route() {
     let stage = Fixture::set().await;
     let server = &stage.server;
     foreign_objects(server).await;
-    let (targets, bodies) = (targets(&stage).await, bodies());
+    let targets = targets(&stage).await;
+    let bodies = bodies();
     let before = belongings(server, &targets).await;
     for target @ (method, pattern, path) in &targets {
         // Naming a project is all that a quota needs.

@@ -38,7 +38,8 @@ fn body(cluster: &str, csr: &str) -> String {
 fn signed_by(certificate: &str, authority: &str) -> bool {
     let (_, certificate) = parse_x509_pem(certificate.as_bytes()).unwrap();
     let (_, authority) = parse_x509_pem(authority.as_bytes()).unwrap();
-    let (certificate, authority) = (certificate.parse_x509().unwrap(), authority.parse_x509().unwrap());
+    let certificate = certificate.parse_x509().unwrap();
+    let authority = authority.parse_x509().unwrap();
     assert!(authority.is_ca() && !certificate.is_ca());
     certificate.verify_signature(Some(authority.public_key())).is_ok()
 }
@@ -61,7 +62,8 @@ async fn cluster_has_a_ca_per_purpose_from_creation() {
     assert_eq!(shown.as_object().unwrap().len(), 4, "nothing else: {shown}");
     let main = authority(&server, "").await;
     look(&main, |parsed| assert!(parsed.is_ca() && parsed.subject().to_string().starts_with("CN=kubernetes authority ")));
-    let (etcd, front) = (authority(&server, "?ca_cert_type=etcd").await, authority(&server, "?ca_cert_type=front-proxy").await);
+    let etcd = authority(&server, "?ca_cert_type=etcd").await;
+    let front = authority(&server, "?ca_cert_type=front-proxy").await;
     assert!(main != etcd && main != front && etcd != front);
     assert_eq!(authority(&server, "?ca_cert_type=front_proxy").await, front);
     for same in ["?ca_cert_type=kubernetes", "?ca_cert_type=nonsense", "?ca_cert_type="] {
@@ -168,10 +170,12 @@ async fn only_creator_and_admins_get_certificates() {
 #[tokio::test]
 async fn new_cas_sign_after_rotation() {
     let (server, _) = made().await;
-    let (main, etcd) = (authority(&server, "").await, authority(&server, "?ca_cert_type=etcd").await);
+    let main = authority(&server, "").await;
+    let etcd = authority(&server, "?ca_cert_type=etcd").await;
     server.ask("PATCH", "/v1/certificates/r").send().await.is(202);
     settled(&server, "/v1/clusters/r", "UPDATE_COMPLETE").await;
-    let (new, new_etcd) = (authority(&server, "").await, authority(&server, "?ca_cert_type=etcd").await);
+    let new = authority(&server, "").await;
+    let new_etcd = authority(&server, "?ca_cert_type=etcd").await;
     assert!(main != new && etcd != new_etcd);
     let signed = server.post("/v1/certificates", &body("r", REQUEST)).send().await.is(201).json();
     let pem = signed["pem"].as_str().unwrap();

@@ -22,7 +22,8 @@ pub(crate) async fn start(tokens: &[(&str, &str, &str, &[&str])]) -> Backend {
 
 /// Returns the member's own session.
 pub(crate) fn session(backend: &Backend, limits: Limits) -> Session {
-    let (user, scope) = (User::Id("admin".to_owned()), Scope::Project("admin".to_owned()));
+    let user = User::Id("admin".to_owned());
+    let scope = Scope::Project("admin".to_owned());
     let credentials = Credentials::Password { user, password: Secret::new(cloud::PASSWORD), scope };
     Session::new(&backend.identity(), credentials, Arc::new(HttpTransport::new(limits, None).unwrap()))
 }

@@ -65,7 +65,8 @@ async fn start(coverage: Coverage) -> (Backend, Server) {
 #[tokio::test]
 async fn every_route_refuses_a_trust_except_those_that_scale_its_own_cluster() {
     let (_backend, server) = start(Coverage::New).await;
-    let (mut open, mut refused) = (Vec::new(), 0);
+    let mut open = Vec::new();
+    let mut refused = 0;
     for (method, pattern) in api::routes() {
         for name in ["other", "own"] {
             let path = Vec::from_iter(pattern.split('/').map(|part| if part.starts_with('{') { name } else { part })).join("/");

@@ -34,7 +34,8 @@ fn next_path(answer: &Answer) -> String {
 #[tokio::test]
 async fn every_file_is_served_with_a_strict_policy_unless_the_console_is_off() {
     let server = Server::start().await;
-    let (on, off) = (server.beside(|_| ()), server.beside(|settings| settings.console = false));
+    let on = server.beside(|_| ());
+    let off = server.beside(|settings| settings.console = false);
     for entry in std::fs::read_dir(Path::new("src/console/assets")).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         let path =
@@ -56,7 +57,8 @@ async fn every_file_is_served_with_a_strict_policy_unless_the_console_is_off() {
 #[tokio::test]
 async fn the_page_follows_only_a_plain_prefix_of_a_trusted_proxy() {
     let server = Server::start().await;
-    let (direct, proxied) = (server.beside(|_| ()), server.beside(|settings| settings.trust_forwarded = true));
+    let direct = server.beside(|_| ());
+    let proxied = server.beside(|settings| settings.trust_forwarded = true);
     for (router, prefix, expected) in [(&proxied, "/magnum/", "/magnum"), (&proxied, "/\"><b>", ""), (&direct, "/magnum", "")] {
         let page = server.get("/console").header("x-forwarded-prefix", prefix).send_to(router).await.is(200).text;
         assert!(page.contains(&format!("src=\"{expected}/console/assets/main.js\"")), "{page}");
@@ -186,7 +188,8 @@ async fn choices_are_the_callers_usable_resources_up_to_a_limit() {
 async fn choices_are_empty_without_their_service_and_do_not_wait_for_a_silent_one() {
     let settings = LookupSettings { services: vec![LookupService::Nova], wait: Duration::from_millis(200), ..LookupSettings::default() };
     let bed = bed(settings, Duration::from_secs(3600)).await;
-    let (server, router) = (&bed.server, api::router(bed.server.app.clone()));
+    let server = &bed.server;
+    let router = api::router(bed.server.app.clone());
     assert!(values(server.get("/console/choices/flavors").send_to(&server.beside(|_| ())).await).is_empty());
     assert!(values(server.get("/console/choices/images").send_to(&router).await).is_empty());
     server.get("/console/choices/flavors").send_to(&router).await.is(503);
@@ -196,7 +199,8 @@ async fn choices_are_empty_without_their_service_and_do_not_wait_for_a_silent_on
 async fn nodes_are_paged_and_hidden_from_other_projects() {
     let cluster = OwnedCluster::create("heat", "swarm", json!({"name": "c"})).await;
     cluster.see(vec![node(true, 0), model::node::Node { not_ready: true, ..node(false, 1) }]).await;
-    let (server, path) = (&cluster.server, format!("{}/nodes", cluster.path));
+    let server = &cluster.server;
+    let path = format!("{}/nodes", cluster.path);
     let first = server.get(&format!("{path}?limit=1")).as_("reader").send().await.is(200);
     let second = server.get(&next_path(&first)).send().await.is(200);
     let shown = |answer: &Answer| Value::from_iter(["name", "role", "ready"].map(|key| answer.json()["nodes"][0][key].clone()));

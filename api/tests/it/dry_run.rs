@@ -115,7 +115,8 @@ async fn templates_and_containers_support_dry_run() {
     for (path, status) in [("/v1/clustertemplates/new", 404), ("/v1/containers/new", 404), ("/v1/containers/old", 200)] {
         server.get(path).send().await.is(status);
     }
-    let (caller, template) = (server.get("/v1/caller").send().await.is(200), server.get("/v1/clustertemplates/t").send().await.json());
+    let caller = server.get("/v1/caller").send().await.is(200);
+    let template = server.get("/v1/clustertemplates/t").send().await.json();
     assert_eq!(caller.json(), json!({"user_id": template["user_id"], "project_id": template["project_id"]}));
 }
 
@@ -139,7 +140,8 @@ async fn a_sequence_builds_on_its_accepted_requests() {
     ];
     let requests = steps.each_ref().map(|(method, path, body, _)| json!({"method": method, "path": format!("/v1/{path}"), "body": body}));
     let ask = || server.post("/v1/dry-runs", &json!({"requests": requests}).to_string()).at("latest");
-    let (allowed, denied) = (ask().send().await.is(200).json(), ask().as_("reader").send().await.is(200).json());
+    let allowed = ask().send().await.is(200).json();
+    let denied = ask().as_("reader").send().await.is(200).json();
     for (index, (.., expected)) in steps.iter().enumerate() {
         let error = allowed["results"][index]["error"].as_str().unwrap_or_default();
         assert!(error.contains(expected) && error.is_empty() == expected.is_empty(), "{index}: {allowed}");

@@ -46,7 +46,8 @@ async fn templates_keep_their_identity_and_are_never_overwritten() {
 
 #[tokio::test]
 async fn concurrent_imports_create_a_template_once() {
-    let (server, template) = (Server::start().await, template());
+    let server = Server::start().await;
+    let template = template();
     let results = futures::future::join_all([(); 4].map(|()| import(&server, TEMPLATES, &template))).await;
     let count = |result: &str| results.iter().filter(|response| response["result"] == result).count();
     assert_eq!((count("created"), count("unchanged")), (1, 3));
@@ -77,7 +78,8 @@ async fn the_audit_record_names_the_administrator() {
     let mut stream = Stream::audit(&server, "admin", "?after=0").await.ok().unwrap();
     stream.until("magnum.clustertemplate.create").await;
     let record = stream.data().into_iter().find(|record| record["event_type"] == "magnum.clustertemplate.create").unwrap();
-    let (payload, initiator) = (&record["payload"], &record["payload"]["initiator"]);
+    let payload = &record["payload"];
+    let initiator = &record["payload"]["initiator"];
     assert_eq!((&initiator["id"], &initiator["project_id"], &initiator["global_request_id"]), (&json!("root"), &json!("a"), &Value::Null));
     assert_eq!(payload["attachments"][0]["content"]["imported_into"], "b");
     assert!(payload["eventTime"].as_str().unwrap() > "2023", "{payload}");

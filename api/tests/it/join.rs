@@ -12,7 +12,8 @@ use crate::observed::{OwnedCluster, write};
 #[tokio::test]
 async fn an_invalid_token_writes_nothing_and_is_rate_limited() {
     let cluster = OwnedCluster::create("heat", "kubernetes", json!({})).await;
-    let (server, id) = (&cluster.server, cluster.path.rsplit('/').next().unwrap());
+    let server = &cluster.server;
+    let id = cluster.path.rsplit('/').next().unwrap();
     let join = async |body: serde_json::Value| server.post("/v1/join", &body.to_string()).anonymous().send().await;
     let index = server.get(&cluster.path).send().await.index();
     for token in ["x".to_owned(), ".".to_owned(), format!("{id}."), format!("{id}.guess"), format!("{}.guess", uuid::Uuid::nil())] {

@@ -107,7 +107,8 @@ async fn repeated_request_creates_one_key_pair() {
     let (server, _) = with_cluster().await;
     let body = json!({"name": "p", "bay_uuid": "c", "private_key": KEY}).to_string();
     let ask = || server.post("/v1/x509keypairs", &body).header("idempotency-key", "k").send();
-    let (first, second) = (ask().await.is(201), ask().await.is(201));
+    let first = ask().await.is(201);
+    let second = ask().await.is(201);
     assert_eq!((first.json(), second.header("jeroboam-replayed")), (second.json(), Some("true")));
     assert_eq!(server.get("/v1/x509keypairs").send().await.is(200).json()["x509keypairs"].as_array().unwrap().len(), 1);
 }

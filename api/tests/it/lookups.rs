@@ -135,7 +135,9 @@ pub(crate) fn place_subnet(bed: &Fixture) {
     bed.cloud.cloud(|cloud| {
         let network = cloud.resources.list("networks").iter().find(|network| network["name"] == "inner").unwrap()["id"].clone();
         let subnet = &mut cloud.resources.all("subnets")[0];
-        (subnet["network_id"], subnet["cidr"], subnet["gateway_ip"]) = (network, "192.0.2.0/24".into(), "192.0.2.1".into());
+        subnet["network_id"] = network;
+        subnet["cidr"] = "192.0.2.0/24".into();
+        subnet["gateway_ip"] = "192.0.2.1".into();
     });
 }
 
@@ -328,7 +330,8 @@ async fn lookups_run_concurrently_with_the_callers_token() {
     let bed = bed(LookupSettings::default(), Duration::from_millis(50)).await;
     let made = bed.post("/v1/baymodels", &template(json!({}))).await.is(201);
     let id = made.header("x-openstack-request-id").unwrap().to_owned();
-    let (lookups, most) = (bed.lookups(), bed.cloud.cloud(|cloud| cloud.faults.most_delayed));
+    let lookups = bed.lookups();
+    let most = bed.cloud.cloud(|cloud| cloud.faults.most_delayed);
     assert!(lookups.iter().all(|lookup| lookup.header("x-openstack-request-id") == id), "services get the client's request ID");
     assert_eq!(lookups.len(), 7, "image, flavor by id and by name, three of networks, key pair");
     assert!(most >= 5, "{most} at once");
@@ -415,7 +418,8 @@ async fn repeated_request_whose_lookup_fails_gets_the_response_of_another_member
         cloud.faults.clear();
         cloud.faults.inject(Service::Glance, Fault::HANG);
     });
-    let (identity, policy) = (cloud::identity(&bed.cloud, KeystoneSettings::default()), api::Policy::default());
+    let identity = cloud::identity(&bed.cloud, KeystoneSettings::default());
+    let policy = api::Policy::default();
     let without_lookups = api::Settings { catalog: drivers::CATALOG, ..api::Settings::default() };
     let other = api::router(api::App::new(bed.server.handle.clone(), identity, policy, without_lookups));
     let request = || bed.server.post("/v1/clustertemplates", &template(json!({}))).as_("alice").header("idempotency-key", "k");
@@ -464,7 +468,8 @@ async fn look_up_test_resources(url: &str, password: &str) {
     });
     let server = server.await;
     let token = async |name: &str| session(name).granted().await.unwrap().secret.expose().to_owned();
-    let (demo, other) = (token("demo").await, token("admin").await);
+    let demo = token("demo").await;
+    let other = token("admin").await;
     let post = async |path: &str, changes: Value, token: &str| {
         let mut body = json!({ "name": "web", "coe": "swarm", "image_id": "atomic", "external_network_id": "public", "flavor_id": "m1.small",
             "keypair_id": "testkey" });

@@ -70,7 +70,8 @@ async fn a_patch_starts_a_change_that_shows_once_it_has_succeeded() {
 async fn an_older_cluster_adopts_the_newer_labels_only_by_a_change_of_one_that_succeeds() {
     let cluster = native().await;
     // This spec has no version of its labels.
-    let (target, operation) = (Box::new(Target { master_count: 1, ..Target::default() }), uuid::Uuid::from_u128(7).into());
+    let target = Box::new(Target { master_count: 1, ..Target::default() });
+    let operation = uuid::Uuid::from_u128(7).into();
     let reading = cluster.server.handle.read(raft::Consistency::Linearizable, crate::server::soon()).await.unwrap();
     let expected_revision = model::cluster::query::by_id(&*reading.view, cluster.id).unwrap().unwrap().revision;
     let change = ClusterChange { id: cluster.id, expected_revision, operation, target, max_batch_size: 1, ..ClusterChange::default() };
@@ -133,12 +134,14 @@ async fn other_drivers_refuse_and_name_themselves() {
 #[tokio::test]
 async fn snapshots_are_requested_listed_and_deleted() {
     let cluster = native().await;
-    let (path, server) = (format!("{}/snapshots", cluster.path), &cluster.server);
+    let path = format!("{}/snapshots", cluster.path);
+    let server = &cluster.server;
     let without_store = server.beside(|settings| settings.snapshots = false);
     server.ask("POST", &path).send_to(&without_store).await.is(409);
     server.patch(&cluster.path, &set("/labels/etcd_snapshot_interval", "60").to_string()).send_to(&without_store).await.is(409);
     let uuid = server.ask("POST", &path).send().await.is(202).json()["uuid"].take();
-    let (own, listed) = (format!("/snapshots/{}", uuid.as_str().unwrap()), cluster.get("/snapshots").await);
+    let own = format!("/snapshots/{}", uuid.as_str().unwrap());
+    let listed = cluster.get("/snapshots").await;
     assert_eq!((&listed["snapshots"][0], &listed["snapshots"][0]["status"]), (&cluster.get(&own).await, &json!("CREATING")));
     server.get(&path).as_("other").send().await.is(404);
     for (snapshot, status) in [(uuid, 409), (json!("nonsense"), 404)] {
@@ -156,8 +159,8 @@ async fn a_credential_is_short_lived_and_audited() {
     let expiry = |answer: Answer| {
         certificates::CertificateAuthority::not_after(answer.json()["status"]["clientCertificateData"].as_str().unwrap()).unwrap()
     };
-    let (hour, minute) =
-        (issue("reader", json!({})).await.is(200), issue("member", json!({"role": "admin", "lifetime": 60})).await.is(200));
+    let hour = issue("reader", json!({})).await.is(200);
+    let minute = issue("member", json!({"role": "admin", "lifetime": 60})).await.is(200);
     assert_eq!(hour.header("cache-control"), Some("no-store"));
     assert!((3530..=3540).contains(&(expiry(hour) - expiry(minute))));
     issue("reader", json!({"role": "admin"})).await.is(403);

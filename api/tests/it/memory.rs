@@ -104,7 +104,8 @@ async fn clients_without_a_token_cannot_use_up_the_budget() {
 #[tokio::test]
 async fn a_body_is_charged_for_its_tree() {
     let server = server().await;
-    let (plain, dense) = (format!("\"{}\"", "x".repeat(200_000)), format!("[{}0]", "[0],".repeat(50_000)));
+    let plain = format!("\"{}\"", "x".repeat(200_000));
+    let dense = format!("[{}0]", "[0],".repeat(50_000));
     server.post("/v1/nodes", &dense).send().await.is(400);
     let mut held = server.raw(unfinished("/v1/nodes", "member", MIB, true)).boxed();
     assert!((&mut held).now_or_never().is_none());

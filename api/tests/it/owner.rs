@@ -74,7 +74,8 @@ async fn write(handle: &Handle, command: Command) {
 
 /// Records a scheduled snapshot, whatever the cluster's driver, and returns its ID.
 pub(crate) async fn snapshot(server: &Server, cluster: &str) -> String {
-    let (cluster, snapshot) = (cluster.parse().unwrap(), server.handle.platform().id().into());
+    let cluster = cluster.parse().unwrap();
+    let snapshot = server.handle.platform().id().into();
     let create = Command::SnapshotCreate(SnapshotCreate { cluster, snapshot, trigger: Trigger::Schedule.into() });
     let write = Write { actor: Some(Actor { all_projects: true, ..Actor::default() }), ..Write::system(create) };
     server.handle.write(write, soon()).await.unwrap().outcome.into_result().unwrap();

@@ -59,7 +59,8 @@ async fn a_tenant_cannot_create_privileged_nodes() {
 
 #[tokio::test]
 async fn administrators_static_tokens_and_permitted_tenants_can() {
-    let ((closed, _first), (open, _second)) = (behind_keystone(false).await, behind_keystone(true).await);
+    let (closed, _first) = behind_keystone(false).await;
+    let (open, _second) = behind_keystone(true).await;
     for (server, token) in [(closed, "admin"), (open, "member"), (Server::start().await, "member")] {
         for coe in COES {
             create(&server, token, &template(&server, coe, coe).await).await.is(202);

@@ -121,7 +121,8 @@ fn wrong_value(schema: &Value, value: &Value) -> Option<String> {
     if !types.is_empty() && !types.contains(&kind) {
         return Some(format!("is no {}", types.join(" or ")));
     }
-    let (number, length) = (value.as_f64(), value.as_array().map(|items| items.len() as f64));
+    let number = value.as_f64();
+    let length = value.as_array().map(|items| items.len() as f64);
     schema.as_object()?.iter().find_map(|(keyword, wanted)| {
         let holds = match keyword.as_str() {
             "format" if !value.is_null() && has_format(wanted.as_str()?, value) != Some(true) => {

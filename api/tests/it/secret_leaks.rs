@@ -73,7 +73,8 @@ async fn authorities(server: &Server, uuid: &str) -> (Vec<Secret>, Vec<Vec<u8>>)
     let cluster_secrets = cluster_secrets::query::of(&*reading.view, uuid.parse::<ClusterId>().unwrap()).unwrap().unwrap();
     let wrapped = Wrapped { by: cluster_secrets.data_key.wrapped_by.clone(), bytes: cluster_secrets.data_key.key.bytes.clone() };
     let key = keyring().data_key(*cluster_secrets.cluster.bytes(), &wrapped).unwrap();
-    let (mut clear, mut encrypted) = (Vec::new(), Vec::new());
+    let mut clear = Vec::new();
+    let mut encrypted = Vec::new();
     for purpose in Purpose::ALL {
         for authority in
             cluster_secrets.authorities.iter().chain(&cluster_secrets.coming).filter(|authority| authority.purpose() == purpose)
@@ -87,7 +88,8 @@ async fn authorities(server: &Server, uuid: &str) -> (Vec<Secret>, Vec<Vec<u8>>)
 
 /// Creates a cluster with key pairs and rotates its CAs. Returns the strings that must and must not be found.
 async fn plant(server: &Server) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
-    let (mut secret, mut open) = (Vec::new(), Vec::new());
+    let mut secret = Vec::new();
+    let mut open = Vec::new();
     kube(server).await;
     let made = server.post("/v1/clusters", r#"{"name":"r","cluster_template_id":"kube"}"#).send().await.is(202).json();
     let uuid = made["uuid"].as_str().unwrap().to_owned();
@@ -103,7 +105,8 @@ async fn plant(server: &Server) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
             settled(server, "/v1/clusters/r", "UPDATE_COMPLETE").await;
         }
     }
-    let (private, public) = (canary(server), canary(server));
+    let private = canary(server);
+    let public = canary(server);
     let body = json!({"name": "p", "bay_uuid": "r", "certificate": public, "private_key": private}).to_string();
     let pair = server.post("/v1/x509keypairs", &body).header("idempotency-key", "k").send().await.is(201).json();
     assert_eq!(pair["private_key"], private);

@@ -248,7 +248,8 @@ impl RequestBuilder<'_> {
         self.header("content-type", kind)
     }
     pub(crate) async fn send(self) -> Answer {
-        let (method, path) = (self.request.method().to_string(), self.request.uri().path().to_owned());
+        let method = self.request.method().to_string();
+        let path = self.request.uri().path().to_owned();
         let answer = read(self.server.raw(self.request).await).await;
         let complaint = schema::complaint(&method, &path, answer.status.as_u16(), &answer.text);
         assert_eq!(complaint, None, "{method} {path}: {} is not what the document says: {}", answer.status, answer.text);

@@ -115,7 +115,8 @@ impl Api {
 
     /// Returns the list under `key`, from all pages.
     pub(crate) fn list(&self, request: &Request, key: &str) -> Result<Vec<Value>, Error> {
-        let (mut request, mut all) = (request.clone(), Vec::new());
+        let mut request = request.clone();
+        let mut all = Vec::new();
         for _ in 0..MAX_PAGES {
             let mut page = self.send(&request)?.body;
             all.append(page.get_mut(key).and_then(Value::as_array_mut).ok_or_else(|| invalid_response(&format!("{key} is missing")))?);
@@ -131,7 +132,9 @@ impl Api {
     }
 
     async fn repeat(&self, request: &Request) -> Result<(HttpResponse, Option<BodyStream>), Error> {
-        let (mut first_failure, mut backoff, mut is_in_doubt) = (None, FIRST_BACKOFF, false);
+        let mut first_failure = None;
+        let mut backoff = FIRST_BACKOFF;
+        let mut is_in_doubt = false;
         loop {
             let (problem, wait) = match self.attempt(request).await {
                 Ok(exchange) if !is_transient(&exchange.0) || (request.has_fallback && lacks_stream(&exchange.0).is_some()) => {
@@ -277,7 +280,8 @@ mod tests {
 
     #[test]
     fn only_a_response_that_could_change_is_retried() {
-        let (member, replayed) = ("x-openstack-request-id", "jeroboam-replayed");
+        let member = "x-openstack-request-id";
+        let replayed = "jeroboam-replayed";
         for (status, header, expected) in [
             (429, member, true),
             (503, member, true),

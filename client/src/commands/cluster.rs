@@ -151,7 +151,8 @@ impl Rollout {
 
     /// Patches the cluster, or the object at the path `below` it.
     pub(super) fn patch(&self, client: &Client, cluster: &str, below: &[&str], patch: &Patch) -> Result<(), Error> {
-        let (body, cluster) = (patch.body()?, client.cluster(cluster)?);
+        let body = patch.body()?;
+        let cluster = client.cluster(cluster)?;
         let request = Request::new(Method::PATCH, &[&[CLUSTERS, &cluster.uuid], below].concat())?;
         self.change.submit(client, &cluster, request.query("max_batch_size", self.max_batch_size).json(body))
     }
@@ -231,7 +232,8 @@ impl Delete {
             let text = format!("{table}\nThis cluster would be deleted, with its containers and snapshots.\nNothing was changed.\n");
             return client.output.print(&json!({"dry_run": true, "cluster": found.body}), &text);
         }
-        let (cluster, project) = (Resolved::new(&found.body, found.index)?, render::inline(&found.body["project_id"]));
+        let cluster = Resolved::new(&found.body, found.index)?;
+        let project = render::inline(&found.body["project_id"]);
         self.consent.ask(&format!("Delete cluster {} of project {project}, with its containers and snapshots?", cluster.name))?;
         self.wait.submit(client, &cluster, &Request::new(Method::DELETE, &[CLUSTERS, &cluster.uuid])?)
     }

@@ -23,16 +23,19 @@ pub(super) fn split(flags: &[Pair]) -> Vec<Pair> {
 }
 
 fn split_one<'a>(mut key: &'a str, text: &'a str) -> Vec<Pair> {
-    let (mut labels, mut start) = (Vec::new(), 0);
+    let mut labels = Vec::new();
+    let mut start = 0;
     for (end, _) in text.match_indices(SEPARATORS) {
-        let (value, rest) = (&text[start..end], &text[end + 1..]);
+        let value = &text[start..end];
+        let rest = &text[end + 1..];
         // Options and JSON have pairs of their own, as in --kube-reserved=cpu=1,memory=1Gi.
         if value.contains(['=', '{', '[', '"', '\'']) || value.starts_with("--") {
             break;
         }
         if let Some(next) = leading_key(rest) {
             labels.push((key.to_owned(), value.to_owned()));
-            (key, start) = (next, text.len() - rest.trim_start().len() + next.len() + 1);
+            key = next;
+            start = text.len() - rest.trim_start().len() + next.len() + 1;
         }
     }
     labels.push((key.to_owned(), text[start..].to_owned()));

@@ -67,7 +67,9 @@ impl Logs {
 
 pub(super) async fn follow(client: &Client, request: Request) -> Result<End, Error> {
     let request = request.query("follow", Some(true));
-    let (mut after, mut empty_streams, mut has_warned) = (None, 0, false);
+    let mut after = None;
+    let mut empty_streams = 0;
+    let mut has_warned = false;
     while empty_streams < MAX_EMPTY_STREAMS {
         empty_streams += 1;
         let mut events = Events::new(client.api.open(&request.clone().query("after", after.as_ref())).await?);

@@ -110,8 +110,8 @@ impl Create {
             "flavor_id": self.flavor, "image_id": self.image, "node_labels": fields::dictionary(&super::labels::split(&self.node_label))?,
             "node_taints": Some(&self.taint).filter(|taints| !taints.is_empty()),
         });
-        let (body, cluster) =
-            (fields::with_merged_labels(fields::extend(body, &self.field)?, &self.label)?, client.cluster(&self.cluster)?);
+        let body = fields::with_merged_labels(fields::extend(body, &self.field)?, &self.label)?;
+        let cluster = client.cluster(&self.cluster)?;
         self.change.submit(client, &cluster, Request::new(Method::POST, &["clusters", &cluster.uuid, GROUPS])?.json(body))
     }
 }

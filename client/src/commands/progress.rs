@@ -99,7 +99,8 @@ impl<'a> Progress<'a> {
 
     fn pause(&mut self) -> Result<(), Error> {
         self.print_stages()?;
-        let (waited, name) = (self.began.elapsed(), &self.cluster.name);
+        let waited = self.began.elapsed();
+        let name = &self.cluster.name;
         let Some(left) = self.timeout.checked_sub(waited) else {
             return Err(Error::Refused(format!(
                 "the wait timed out after {} s; the change of cluster {name} continues",

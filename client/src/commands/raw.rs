@@ -45,7 +45,8 @@ fn read_body(argument: &str) -> Result<Value, Error> {
 impl Raw {
     pub(super) fn run(&self, selection: &dyn Selection) -> Result<(), Error> {
         let body = self.body.as_deref().map(read_body).transpose()?;
-        let (client, request) = (self.connection.open(selection)?, Request::raw(self.method.clone(), self.path.clone()).waits_for_engine());
+        let client = self.connection.open(selection)?;
+        let request = Request::raw(self.method.clone(), self.path.clone()).waits_for_engine();
         let body = client.api.send(&body.into_iter().fold(request, Request::body))?.body;
         client.output.print(&body, &if body.is_null() { String::new() } else { format!("{body:#}\n") })
     }

@@ -97,7 +97,8 @@ pub(super) fn operation(operation: &Value) -> String {
 
 /// Formats the response to a dry run.
 pub(super) fn plan(response: &Value) -> String {
-    let (operation, plan) = (&response["operation"], &response["plan"]);
+    let operation = &response["operation"];
+    let plan = &response["plan"];
     let effect = match plan["servers"].as_array() {
         None if operation.is_null() => "The request would be accepted, and start no operation.\n".to_owned(),
         None => format!("The request would be accepted as {}. Its effect on servers is not known.\n", inline(&operation["kind"])),

@@ -110,7 +110,9 @@ impl Session<'_> {
     }
 
     async fn send_input(&self, interaction: &Interaction) -> Result<(), Error> {
-        let (mut input, mut offset, mut chunks) = (interaction.interactive.then(read_input), 0, Vec::new());
+        let mut input = interaction.interactive.then(read_input);
+        let mut offset = 0;
+        let mut chunks = Vec::new();
         while let Some(input) = &mut input
             && input.recv_many(&mut chunks, BATCH).await > 0
         {
@@ -195,7 +197,8 @@ impl Interaction {
 
     /// `action` runs the same command without a session.
     fn run(&self, client: &Client, [collection, uuid]: [&str; 2], body: Value, action: Option<Request>) -> Result<u8, Error> {
-        let (is_raw, action) = (self.interactive && self.tty, action.filter(|_| !self.interactive && !self.tty));
+        let is_raw = self.interactive && self.tty;
+        let action = action.filter(|_| !self.interactive && !self.tty);
         if client.output.json {
             let conflict = || Error::Usage("--json cannot be combined with --interactive, --tty or --replica".to_owned());
             return collect(client, action.ok_or_else(conflict)?);

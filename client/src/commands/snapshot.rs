@@ -51,7 +51,8 @@ pub(crate) enum Snapshot {
 }
 
 fn create(client: &Client, cluster: &Resolved, wait: &Wait) -> Result<(), Error> {
-    let (began, snapshot) = (Instant::now(), client.resolve(&Request::new(Method::POST, &["clusters", &cluster.uuid, SNAPSHOTS])?)?);
+    let began = Instant::now();
+    let snapshot = client.resolve(&Request::new(Method::POST, &["clusters", &cluster.uuid, SNAPSHOTS])?)?;
     if !wait.wait {
         return client.confirm("snapshot", &snapshot, "requested");
     }

@@ -25,7 +25,8 @@ fn text(event: &Value) -> String {
 
 /// Returns those that arrive in time. The command has succeeded, so a failure here is not reported.
 fn read(api: &Api, cluster: &str, after: u64) -> Vec<Value> {
-    let (mut found, mut after) = (Vec::new(), after.to_string());
+    let mut found = Vec::new();
+    let mut after = after.to_string();
     let pages = async {
         loop {
             let request = Request::get(&["clusters", cluster, "events"]).ok()?.query("after", Some(&after));

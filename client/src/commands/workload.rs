@@ -127,7 +127,8 @@ impl Workload {
                 client.write(&request.waits_for_engine(), noun, "created")
             }
             Self::Update { target, manifest } => {
-                let ((field, value), workload) = (manifest.read()?, client.resolve(&target.request(collection)?)?);
+                let (field, value) = manifest.read()?;
+                let workload = client.resolve(&target.request(collection)?)?;
                 let patch = json!([{"op": "replace", "path": format!("/{field}"), "value": value}]);
                 client.write(&Request::new(Method::PATCH, &[path, &workload.uuid])?.json(patch).waits_for_engine(), noun, "updated")
             }

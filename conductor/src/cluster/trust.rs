@@ -18,10 +18,8 @@ pub(super) async fn delegate(shared: &Shared, job: &Job, mark: &Mark, desired: &
         return Err(Error::Refused("cannot create a Keystone trust: the requester's token is no longer stored".to_owned()));
     };
     let keyring = shared.settings.keyring.as_ref();
-    let (token, password) = (
-        decrypt_field(keyring, cluster_secrets, TOKEN, &trustor.token)?,
-        decrypt_field(keyring, cluster_secrets, PASSWORD, &trustor.password)?,
-    );
+    let token = decrypt_field(keyring, cluster_secrets, TOKEN, &trustor.token)?;
+    let password = decrypt_field(keyring, cluster_secrets, PASSWORD, &trustor.password)?;
     let name = trustee(cluster_secrets.cluster, cluster_secrets.next_turn());
     let own = match shared.registry.provisioner(desired)?.credentials() {
         Some(credentials) => credentials.trustor(mark, desired, text(&token)).await?,

@@ -149,7 +149,8 @@ impl<'a> Delivery<'a> {
     /// Replicates the cursor. Returns false if another leader has moved it.
     async fn checkpoint(&self, progress: &mut Cursor) -> Result<bool, TaskError> {
         if progress.reached > progress.saved {
-            let (from, to) = (progress.saved, progress.reached);
+            let from = progress.saved;
+            let to = progress.reached;
             let advance = SinkAdvance { name: self.sink.name().to_owned(), term: self.term, from, to, records: progress.records };
             if let Err(refusal) = self.shared.write(Command::SinkAdvance(advance)).await? {
                 tracing::info!(sink = self.sink.name(), reason = refusal.message, "the sink's cursor was moved by another leader");

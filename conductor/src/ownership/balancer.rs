@@ -284,7 +284,8 @@ async fn propose(shared: &Shared, leader: &LeaderTerm<'_>, plan: &Plan) -> Resul
 
 /// Counts an entry's moves by reason, except those that apply skipped as outdated.
 async fn count(shared: &Shared, proposed: &[Assignment], done: &Done) -> Result<(), TaskError> {
-    let (view, all_applied) = (shared.view().await?, usize::try_from(done.number) == Ok(proposed.len()));
+    let view = shared.view().await?;
+    let all_applied = usize::try_from(done.number) == Ok(proposed.len());
     for assignment in proposed {
         if all_applied || ownership::query::is_current(&*view, assignment.cluster, done.revision)? {
             shared.metrics.moved(assignment.reason());

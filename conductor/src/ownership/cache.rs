@@ -105,7 +105,8 @@ impl StateCache {
                 Ok(true)
             }
             Change::Cluster(id) | Change::Ownership(id) => {
-                let (cluster, row) = (cluster::query::by_id(view, id)?, ownership::query::of(view, id)?);
+                let cluster = cluster::query::by_id(view, id)?;
+                let row = ownership::query::of(view, id)?;
                 self.counts.update(id, cluster.as_ref());
                 if change == Change::Cluster(id) && row.is_some() && cluster.as_ref().is_some_and(|cluster| self.is_current(cluster)) {
                     return Ok(false);
@@ -241,8 +242,10 @@ mod tests {
 
     #[test]
     fn following_each_change_equals_a_reload() {
-        let (mut tables, mut cache) = (MemoryTables::default(), StateCache::default());
-        let (mut cluster, id) = (Cluster::default(), ClusterId::default());
+        let mut tables = MemoryTables::default();
+        let mut cache = StateCache::default();
+        let mut cluster = Cluster::default();
+        let id = ClusterId::default();
         let mut check = |tables: &MemoryTables, change| {
             let mut reloaded = StateCache::default();
             reloaded.reload(tables).unwrap();

@@ -326,7 +326,8 @@ pub(crate) fn is_within_bound(candidates: &[Candidate], plan: &Plan) -> bool {
 /// Places clusters: first those with only one possible owner, then the heaviest.
 fn place_all(table: &mut LoadTable<'_>, mut clusters: Vec<(&ClusterEntry, Reason)>) -> (Vec<Move>, Vec<Stuck>) {
     clusters.sort_by_key(|(entry, _)| (!table.has_fixed_owner(entry), Reverse(entry.work), entry.cluster));
-    let (mut moves, mut stuck) = (Vec::new(), Vec::new());
+    let mut moves = Vec::new();
+    let mut stuck = Vec::new();
     for (entry, reason) in clusters {
         match table.choose_owner(entry) {
             Ok((to, choice)) => moves.push(table.move_to(entry, to, reason, choice)),

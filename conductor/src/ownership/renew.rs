@@ -69,7 +69,9 @@ impl KeyCheck {
 pub(crate) async fn run(shared: Arc<Shared>, renew_now: Arc<Notify>, leaving: CancellationToken, stop: CancellationToken) {
     let mut leadership = shared.handle.leadership();
     let every = shared.settings.lease / 4;
-    let (mut watchdog, mut keys, mut holds) = (Watchdog::default(), KeyCheck::default(), false);
+    let mut watchdog = Watchdog::default();
+    let mut keys = KeyCheck::default();
+    let mut holds = false;
     while !stop.is_cancelled() {
         let began = Instant::now();
         let stalled = watchdog.stalled_for(&shared.handle.platform().rest);

@@ -33,7 +33,8 @@ pub(crate) fn between(
     let open = operation::query::open(&**view, cluster.id)?;
     let acted: Vec<_> = open.iter().filter(|operation| !operation.kind().executes()).map(operation::Operation::subject).collect();
     let idle = |subject| !busy(subject) && !acted.contains(&subject);
-    let (failure, mut lost) = (seen.engine.as_ref().err(), Vec::new());
+    let failure = seen.engine.as_ref().err();
+    let mut lost = Vec::new();
     if seen.containers.is_some() || failure.is_some() {
         let version = model::meta::cluster_version(&**view)?;
         let has_details = Gate::ContainerDetails.is_open(version);
@@ -74,7 +75,8 @@ pub(crate) fn between(
                 .filter(|new| new != before)
         });
         if !rolls {
-            (observation.nodes, observation.nodes_seen) = (Vec::new(), false);
+            observation.nodes = Vec::new();
+            observation.nodes_seen = false;
         }
     }
     let still = observation.containers.is_empty() && observation.workloads.is_empty();
@@ -178,7 +180,8 @@ fn cluster_diff(view: &SharedView, cluster: &Cluster, seen: &PollResult, observa
 
 fn node_diff(recorded: &[Node], seen: Vec<Node>, observation: &mut Observation) {
     if recorded.len() != seen.len() || !seen.iter().all(|node| recorded.iter().any(|old| alike(old, node))) {
-        (observation.nodes, observation.nodes_seen) = (seen, true);
+        observation.nodes = seen;
+        observation.nodes_seen = true;
     }
 }
 

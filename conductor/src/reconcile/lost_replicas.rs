@@ -16,7 +16,8 @@ pub(super) fn is_lost(record: &Container, found: &[ObservedContainer]) -> bool {
 pub(super) async fn heal(shared: &Shared, cluster: &Cluster, epoch: u64, mut lost: Vec<Container>) -> Result<(), TaskError> {
     lost.retain(|record| cluster.operation.is_none() && record.may_heal(shared.handle.now_ms()));
     for Container { id, cluster, .. } in lost.into_iter().take(MAX_REQUESTS) {
-        let (operation, timeout_ms) = (OperationId::new(shared.handle.platform().id()), defaults::CONTAINER_TIMEOUT_MS);
+        let operation = OperationId::new(shared.handle.platform().id());
+        let timeout_ms = defaults::CONTAINER_TIMEOUT_MS;
         match shared.write(Command::ContainerHeal(ContainerHeal { id, epoch, operation, timeout_ms })).await? {
             Ok(_) => tracing::warn!(%cluster, container = %id, "creating lost replicas again"),
             Err(refusal) => tracing::debug!(%cluster, container = %id, %refusal.message, "the healing of a container was refused"),

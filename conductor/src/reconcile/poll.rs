@@ -103,7 +103,8 @@ pub(crate) async fn run(shared: &Shared, cluster_view: &ClusterView, epoch: u64)
     // An engine that lacks containers or workloads refuses that listing without a network call.
     let (seen, containers) = status_and_containers(&*engine, cluster_view.cluster.id).await;
     let workloads = if seen.is_ok() { Some(bounded(engine.workloads(cluster_view.cluster.id)).await) } else { None };
-    let (containers, workloads) = (containers.and_then(Result::ok), workloads.and_then(Result::ok));
+    let containers = containers.and_then(Result::ok);
+    let workloads = workloads.and_then(Result::ok);
     shared.metrics.polled(seen.is_ok());
     let kept = if seen.is_ok() && cluster_view.needs_node_status() { provisioner_nodes(shared, cluster_view).await } else { None };
     Ok(Some(PollResult {

@@ -53,7 +53,8 @@ impl PollSchedule {
 
     /// Records how long the backend took to respond.
     pub(crate) fn responded(&mut self, began: Instant, now: Instant) {
-        (self.last_end, self.last_duration) = (now, now.saturating_duration_since(began));
+        self.last_end = now;
+        self.last_duration = now.saturating_duration_since(began);
     }
 
     /// Returns whether a poll's result counts. A single timeout does not, and the next poll follows at the shortest interval.
@@ -139,7 +140,8 @@ mod tests {
     #[test]
     fn an_interrupted_or_awaited_poll_follows_at_the_shortest_interval() {
         let end = Instant::now();
-        let (mut interrupted, mut awaited) = (idle(end, Duration::ZERO), idle(end, Duration::ZERO));
+        let mut interrupted = idle(end, Duration::ZERO);
+        let mut awaited = idle(end, Duration::ZERO);
         interrupted.begin(end + s(40), identity);
         awaited.expedite();
         assert_eq!((interrupted.due() - end, awaited.due() - end), (s(60), s(20)));

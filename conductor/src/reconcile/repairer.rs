@@ -78,7 +78,8 @@ mod tests {
 
     /// Returns the seconds at which polls every 10 s cause a repair.
     fn turns(seconds: u64, is_healthy: impl Fn(u64) -> bool) -> Vec<u64> {
-        let (mut repairer, start) = (Repairer::default(), Instant::now());
+        let mut repairer = Repairer::default();
+        let start = Instant::now();
         (0..seconds).step_by(10).filter(|at| repairer.take_turn(start + Duration::from_secs(*at), is_healthy(*at), || 4200)).collect()
     }
 

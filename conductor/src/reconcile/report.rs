@@ -83,7 +83,8 @@ struct RateLimiter(BTreeMap<ClusterId, Instant>);
 
 impl RateLimiter {
     fn admits(&mut self, observation: &Observation) -> bool {
-        let (bytes, now) = (observation.encoded_len(), Instant::now());
+        let bytes = observation.encoded_len();
+        let now = Instant::now();
         if bytes <= RATE {
             return true;
         }
@@ -100,7 +101,8 @@ impl RateLimiter {
 
 /// Splits observations into entries.
 fn entries(observations: Vec<Observation>) -> Vec<Observe> {
-    let (mut entries, mut bytes) = (Vec::<Observe>::new(), 0);
+    let mut entries = Vec::<Observe>::new();
+    let mut bytes = 0;
     for observation in observations {
         let size = observation.encoded_len();
         bytes += size;
@@ -178,7 +180,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_rate_limits_only_the_large_observations_of_one_cluster() {
-        let (mut limiter, large) = (RateLimiter::default(), observation(1, 500));
+        let mut limiter = RateLimiter::default();
+        let large = observation(1, 500);
         assert_eq!((0..100).filter(|_| limiter.admits(&large)).count(), 9);
         assert!(limiter.admits(&observation(1, 1)) && limiter.admits(&observation(2, 500)));
         sleep(Duration::from_secs(32)).await;

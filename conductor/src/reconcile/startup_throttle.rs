@@ -72,7 +72,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn waiters_time_out_one_after_another() {
-        let (throttle, began) = (StartupThrottle::default(), Instant::now());
+        let throttle = StartupThrottle::default();
+        let began = Instant::now();
         let _hanging = throttle.permits.acquire_many(AT_A_TIME.try_into().unwrap()).await;
         let wait = async || throttle.acquire().await.is_none().then(|| began.elapsed());
         let waited = futures::future::join_all((0..1000).map(|_| wait())).await;

@@ -47,7 +47,8 @@ impl Supervisor {
     pub(crate) async fn run(self, stop: CancellationToken) -> Result<(), Error> {
         let mut workers: JoinSet<(ClusterId, u64)> = JoinSet::new();
         let mut changes = self.shared.handle.changes();
-        let (mut resync_at, mut sweep_at) = (Instant::now(), Instant::now());
+        let mut resync_at = Instant::now();
+        let mut sweep_at = Instant::now();
         let mut unswept: Vec<ClusterId> = Vec::new();
         loop {
             tokio::select! {

@@ -103,7 +103,8 @@ async fn spare<'a>(
         return Ok(suspects);
     }
     let view = shared.view().await?;
-    let (mut spared, mut others) = (Vec::new(), Vec::new());
+    let mut spared = Vec::new();
+    let mut others = Vec::new();
     for suspect in suspects {
         if suspect.may_be_newer_than_backup(&view, epoch)? {
             spared.push(suspect.to_orphan(&cluster_view.cluster));

@@ -171,7 +171,8 @@ impl Worker {
             };
             drop(permit.take());
             let again = handle.next_pause().map_or(again, |pause_at| pause_at.min(again));
-            let (shared, needs_slot) = (&self.shared, self.idle && again >= self.poller.due());
+            let shared = &self.shared;
+            let needs_slot = self.idle && again >= self.poller.due();
             let due = async {
                 sleep_until(again).await;
                 if needs_slot { shared.polls.acquire(&shared.metrics.polls_waiting).await } else { None }
@@ -376,7 +377,9 @@ impl Worker {
             }
             Action::Refill(group, node_count) => {
                 // The revision keeps this from undoing a user's resize.
-                let (id, expected_revision, group) = (self.cluster, cluster.revision, Some(group));
+                let id = self.cluster;
+                let expected_revision = cluster.revision;
+                let group = Some(group);
                 let resize = ClusterResize { id, expected_revision, group, node_count, operation, ..ClusterResize::default() };
                 self.shared.write_in_any_project(Command::ClusterResize(resize)).await?
             }
@@ -521,7 +524,8 @@ impl Worker {
             overtaken: overtaken.clone(),
             lost: self.handle.lost.clone(),
         };
-        let (target, id) = (operation.subject(), operation.id);
+        let target = operation.subject();
+        let id = operation.id;
         if let Some(about) = about(target) {
             self.handle.set_acting(about, true);
         }
@@ -537,7 +541,8 @@ impl Worker {
         if operation.kind().executes()
             && let Some(place) = operation.container.map(Place::Container).or_else(|| Some(Place::Pod((&workload?.spec).into())))
         {
-            let (engine, worker) = (poll::engine(&self.shared, cluster_view).await?, Arc::clone(&self.handle));
+            let engine = poll::engine(&self.shared, cluster_view).await?;
+            let worker = Arc::clone(&self.handle);
             return Ok(Act::Execute(Execute { engine, place, caller: self.handle.take_caller(operation.id), worker }));
         }
         Ok(match (container, workload) {
@@ -597,7 +602,8 @@ impl Worker {
 
     async fn end(&self, operation: &Operation, state: State, details: EndDetails) -> Result<(), TaskError> {
         let EndDetails { reason, failure, seen } = details;
-        let (epoch, failure) = (self.handle.epoch, failure.into());
+        let epoch = self.handle.epoch;
+        let failure = failure.into();
         let end = OperationEnd { operation: operation.id, epoch, state: state.into(), reason, seen, failure };
         model::fault_point!("operation::end::before");
         let ended = self.shared.write(Command::OperationEnd(end)).await?;

@@ -236,7 +236,8 @@ impl WorkerHandles {
 
 /// Returns the start and the pause of the round that is current `after` a handover request.
 fn round(after: Duration) -> (Duration, Duration) {
-    let (mut begins, mut pause) = (Duration::ZERO, FIRST_PAUSE);
+    let mut begins = Duration::ZERO;
+    let mut pause = FIRST_PAUSE;
     while after >= begins + round_length(pause) {
         begins += round_length(pause);
         pause = (pause * 2).min(MAX_PAUSE);
@@ -277,7 +278,8 @@ mod tests {
 
     #[test]
     fn only_a_disconnected_caller_is_replaced() {
-        let (handle, operation) = (WorkerHandle::new(3), OperationId::default());
+        let handle = WorkerHandle::new(3);
+        let operation = OperationId::default();
         let first = handle.register_caller(operation).unwrap();
         assert!(handle.register_caller(operation).is_none());
         drop(first);
@@ -289,7 +291,9 @@ mod tests {
 
     #[test]
     fn hints_for_the_object_in_progress_are_ignored() {
-        let (handle, one, other) = (WorkerHandle::new(3), About::Container(ContainerId::default()), About::Workload(WorkloadId::default()));
+        let handle = WorkerHandle::new(3);
+        let one = About::Container(ContainerId::default());
+        let other = About::Workload(WorkloadId::default());
         handle.set_acting(one, true);
         handle.hint(one);
         assert!(!handle.hinted());

@@ -72,7 +72,8 @@ async fn schedule(shared: &Shared) {
 }
 
 async fn work(shared: &Shared) {
-    let (mut running, mut claims) = (FuturesUnordered::new(), BTreeMap::<ClusterId, Claim>::new());
+    let mut running = FuturesUnordered::new();
+    let mut claims = BTreeMap::<ClusterId, Claim>::new();
     let mut pauses = BTreeMap::<ClusterId, Instant>::new();
     loop {
         let next = tokio::select! {
@@ -101,7 +102,8 @@ async fn work(shared: &Shared) {
 /// Returns those that an operation waits for, then those to delete, which make room, then the other ones to take; the oldest first.
 /// Deletions that have failed come last.
 async fn own_unfinished(shared: &Shared) -> Result<Vec<(Snapshot, u64, Claim)>, TaskError> {
-    let (view, mut own) = (shared.view().await?, Vec::new());
+    let view = shared.view().await?;
+    let mut own = Vec::new();
     for snapshot in snapshot::unfinished(&*view, MAX_UNFINISHED)? {
         let Some(epoch) = shared.epoch_in(&view, snapshot.cluster)? else { continue };
         let project = cluster::query::by_id(&*view, snapshot.cluster)?.unwrap_or_default().project_id;
@@ -117,7 +119,9 @@ async fn own_unfinished(shared: &Shared) -> Result<Vec<(Snapshot, u64, Claim)>, 
 /// Makes one attempt, and returns the pause before the cluster's next one.
 async fn advance(shared: &Shared, mut snapshot: Snapshot, epoch: u64) -> Result<Duration, TaskError> {
     let report = |snapshot: &Snapshot, progress: SnapshotProgress, contents, error: Option<String>| {
-        let (cluster, attempts, progress) = (snapshot.cluster, snapshot.attempts, progress.into());
+        let cluster = snapshot.cluster;
+        let attempts = snapshot.attempts;
+        let progress = progress.into();
         let error = error.map(|error| error.chars().take(500).collect());
         shared.write(Command::SnapshotReport(SnapshotReport { cluster, snapshot: snapshot.id, epoch, attempts, progress, contents, error }))
     };

@@ -31,12 +31,14 @@ pub(super) async fn check(shared: &Shared, snapshot: &Snapshot, bytes: u64) -> R
 
 /// Returns the size of the snapshots that count against the quota, or `None` if this one does not.
 async fn used(shared: &Shared, snapshot: &Snapshot) -> Result<Option<u64>, TaskError> {
-    let (view, (_, coverage)) = (shared.fresh_view().await?, shared.settings.snapshot_quota);
+    let view = shared.fresh_view().await?;
+    let (_, coverage) = shared.settings.snapshot_quota;
     let own = cluster::query::by_id(&*view, snapshot.cluster)?.unwrap_or_default();
     if !coverage.includes(&*view, &own)? {
         return Ok(None);
     }
-    let (mut used, mut page) = (0, Page::first(PAGE));
+    let mut used = 0;
+    let mut page = Page::first(PAGE);
     loop {
         let clusters = cluster::query::list(&*view, Scope::Project(&own.project_id), &page)?;
         let Some(last) = clusters.last() else { return Ok(Some(used)) };

@@ -27,7 +27,8 @@ pub(crate) async fn call_container(
     container: &Container,
     pacer: &mut Pacer<'_>,
 ) -> Result<Effect, Error> {
-    let (id, engine) = (container.id, home.engine);
+    let id = container.id;
+    let engine = home.engine;
     match step {
         ATTACH => return home.attach(mark, container).await,
         REMOVE => return home.remove(mark, container).await,

@@ -22,7 +22,8 @@ pub fn decide(operation: &Operation, container: Option<&Container>, facts: &Fact
     let Some(container) = container else {
         return Next::End(State::Failed, "the container has been deleted".to_owned());
     };
-    let (kind, attaches) = (operation.kind(), container.spec.attaches());
+    let kind = operation.kind();
+    let attaches = container.spec.attaches();
     let plan = |name| Plan::new(name, target(container.id), kind);
     if done(operation, kind.word()) {
         let left = attaches && kind == Kind::ContainerDelete && !done(operation, REMOVE);

@@ -66,7 +66,8 @@ async fn scan(shared: &Shared) -> Result<bool, TaskError> {
 }
 
 async fn scan_list<H: Holder>(shared: &Shared, list: impl Fn(&dyn View, &Page) -> Result<Vec<H>, Fault>) -> Result<bool, TaskError> {
-    let (mut page, mut is_complete) = (Page::first(PAGE), true);
+    let mut page = Page::first(PAGE);
+    let mut is_complete = true;
     while shared.leads() {
         let holders = list(&*shared.view().await?, &page)?;
         let Some((_, serial, _)) = holders.last().map(Holder::place) else { return Ok(is_complete) };
@@ -83,7 +84,8 @@ async fn scan_list<H: Holder>(shared: &Shared, list: impl Fn(&dyn View, &Page) -
 
 /// Returns whether the spec is encrypted now. It is not if it has changed meanwhile.
 async fn encrypt<H: Holder>(shared: &Shared, mut holder: H) -> Result<bool, TaskError> {
-    let ((cluster, _, expected_revision), object) = (holder.place(), holder.key());
+    let (cluster, _, expected_revision) = holder.place();
+    let object = holder.key();
     let keys = spec::data_key(&*shared.view().await?, shared.settings.keyring.as_ref(), cluster);
     let data_key = keys.and_then(|(key, data_key)| spec::encrypt(&key, &object, holder.spec()).map(|()| data_key));
     let data_key = data_key.inspect_err(|error| tracing::warn!(%cluster, %error, "failed to encrypt a stored spec"));

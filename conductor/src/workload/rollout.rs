@@ -39,7 +39,8 @@ pub(super) async fn converge(
     pacer: &mut Pacer<'_>,
 ) -> Result<ObservedContainer, Error> {
     let mut container = encryption::decrypted(home.shared, container).await?;
-    let (only_heals, is_proven) = (kind != Kind::ContainerUpdate, container.is_settled());
+    let only_heals = kind != Kind::ContainerUpdate;
+    let is_proven = container.is_settled();
     // Healing must not spread an update that has failed.
     if let Some(previous) = container.spec.previous.take().filter(|_| only_heals && !is_proven) {
         container.spec = ContainerSpec { name: container.spec.name.clone(), replicas: container.spec.replicas, ..*previous };

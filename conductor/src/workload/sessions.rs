@@ -93,7 +93,8 @@ impl Input {
         while !rest.is_empty() {
             let count = Some(self.writer.write(rest).await?).filter(|count| *count > 0);
             let count = count.ok_or_else(|| Error::Gone("the command takes no more input".to_owned()))?;
-            (self.offset, rest) = (self.offset + count as u64, rest.get(count..).unwrap_or_default());
+            self.offset = self.offset + count as u64;
+            rest = rest.get(count..).unwrap_or_default();
         }
         self.writer.flush(request.close).await?;
         self.is_closed = request.close;
@@ -126,7 +127,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn repeated_input_arrives_once_and_only_from_the_sessions_user() {
-        let (sessions, key, (near, mut far)) = (Arc::<Sessions>::default(), SessionKey::default(), tokio::io::duplex(4));
+        let sessions = Arc::<Sessions>::default();
+        let key = SessionKey::default();
+        let (near, mut far) = tokio::io::duplex(4);
         let session = Session { input: Box::new(Pipe(near)), output: stream::pending().boxed(), exit: async { Ok(None) }.boxed() };
         let output = sessions.add(key.clone(), session);
         let input = |offset, data: &str, close| SessionInput { key: key.clone(), offset, data: data.into(), close, terminal: None };

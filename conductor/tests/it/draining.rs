@@ -67,7 +67,9 @@ impl Work {
     /// One container at a time on each bay.
     fn begin_one(&mut self, group: &Group, through: u64) {
         for bay in self.bays.clone() {
-            let (handle, rng, accepted) = (group.members[&through].member.handle(), group.rng.clone(), self.accepted.clone());
+            let handle = group.members[&through].member.handle();
+            let rng = group.rng.clone();
+            let accepted = self.accepted.clone();
             self.workers.spawn(async move {
                 loop {
                     let id = ContainerId::new(rng.uuid());
@@ -75,7 +77,8 @@ impl Work {
                     let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
                     let create = ContainerCreate { id, cluster: bay, spec, operation, timeout_ms: 60_000, ..Default::default() };
                     let act = |kind: Kind, operation| ContainerAct { id, kind: kind.into(), operation, timeout_ms: 60_000, command: None };
-                    let (start, remove) = (OperationId::new(rng.uuid()), OperationId::new(rng.uuid()));
+                    let start = OperationId::new(rng.uuid());
+                    let remove = OperationId::new(rng.uuid());
                     for (operation, command) in [
                         (operation, Command::ContainerCreate(create)),
                         (start, Command::ContainerAct(act(Kind::ContainerStart, start))),

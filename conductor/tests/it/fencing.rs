@@ -54,7 +54,8 @@ async fn late_report_of_a_partitioned_owner_is_ignored() {
     let (bay, before) = group.bay_of_a_follower().await;
     let id = group.created_container(bay).await;
     sleep(Duration::from_secs(10)).await;
-    let (first, second) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let first = Arc::new(Notify::new());
+    let second = Arc::new(Notify::new());
     group.outside.script("start", ScriptedFault::Held(Arc::clone(&first)));
     group.outside.script("start", ScriptedFault::Held(Arc::clone(&second)));
     let operation = group.begin_act(id, Kind::ContainerStart).await;
@@ -172,7 +173,8 @@ async fn the_bay_of_a_removed_member_finds_a_new_owner() {
 
 /// Sets a project's quota.
 fn set(project: &str, hard_limit: u32) -> Command {
-    let (project_id, resource) = (project.to_owned(), quota::CLUSTER.to_owned());
+    let project_id = project.to_owned();
+    let resource = quota::CLUSTER.to_owned();
     Command::QuotaSet(QuotaSet { project_id, resource, hard_limit, create: None })
 }
 

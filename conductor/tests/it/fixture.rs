@@ -157,7 +157,8 @@ impl Fixture {
     async fn bootstrap(receiver: Receiver, settings: Settings, raft_settings: raft::Settings) -> Self {
         #[cfg(feature = "faults")]
         model::planted::arm().unwrap();
-        let (disk, rng) = (SimDisk::new(1), Arc::new(Counting::default()));
+        let disk = SimDisk::new(1);
+        let rng = Arc::new(Counting::default());
         let store = Store::create(disk.attach(), Uuid::from_u128(77), 1).await.unwrap();
         let member = raft::bootstrap(Boot { settings: raft_settings.clone(), ..boot(store, &rng) }, Instant::now() + LIMIT).await.unwrap();
         Self::start(disk, rng, member, ScriptedBackend::default(), (settings, raft_settings, receiver)).await
@@ -301,7 +302,8 @@ impl Fixture {
     /// Starts creating a bay with node groups.
     pub(crate) async fn begin_racks(&self, node_count: u32, labels: BTreeMap<String, String>) -> (ClusterId, OperationId) {
         let mut create = self.rng.creation("racks", self.template(swarm()).await);
-        (create.node_count, create.spec.labels) = (node_count, labels);
+        create.node_count = node_count;
+        create.spec.labels = labels;
         self.begin_with(create).await
     }
 
@@ -339,7 +341,8 @@ impl Fixture {
     }
 
     pub(crate) async fn begin_container(&self, cluster: ClusterId) -> (ContainerId, OperationId) {
-        let (id, operation) = (ContainerId::new(self.uuid()), OperationId::new(self.uuid()));
+        let id = ContainerId::new(self.uuid());
+        let operation = OperationId::new(self.uuid());
         let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
         self.done(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 60_000, ..Default::default() }))
             .await;

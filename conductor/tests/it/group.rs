@@ -206,13 +206,15 @@ impl Group {
     async fn enlist(&mut self, number: u64, member: Member, disk: SimDisk) {
         let handle = member.handle();
         let backend = self.separate.get(&number).unwrap_or(&self.outside);
-        let (registry, keyring) = (backend.registry(), backend.world(|world| world.cloud.as_ref().map(|cloud| cloud.keyring.clone())));
+        let registry = backend.registry();
+        let keyring = backend.world(|world| world.cloud.as_ref().map(|cloud| cloud.keyring.clone()));
         registry.refresh_engine_ids().await;
         let drivers = registry.names().into_iter().filter(|name| name.starts_with("local") || name == "openstack").collect();
         let conductor = Conductor::new(handle.clone(), registry, Settings { keyring, ..self.settings.clone() }, self.rng.clone());
         let conductor = conductor.with_sinks(self.receiver.sinks(number));
         handle.serve(self.ways.under(conductor.answers()));
-        let (stop, tunnels) = (CancellationToken::new(), conductor.tunnels());
+        let stop = CancellationToken::new();
+        let tunnels = conductor.tunnels();
         let mut running = JoinSet::new();
         running.spawn(conductor.run(stop.clone()));
         self.members.insert(number, TestMember { member, stop, running, disk, tunnels });
@@ -300,7 +302,8 @@ impl Group {
     pub(crate) async fn bay(&self, name: &str) -> ClusterId {
         let mut create = self.rng.creation("local", self.template);
         create.spec.name = name.to_owned();
-        let (id, operation) = (create.id, create.operation);
+        let id = create.id;
+        let operation = create.operation;
         self.write(Command::ClusterCreate(create)).await;
         assert_eq!(self.ended(operation).await.state(), State::Succeeded);
         id
@@ -311,7 +314,8 @@ impl Group {
     }
 
     async fn container(&self, cluster: ClusterId) -> (ContainerId, OperationId) {
-        let (id, operation) = (ContainerId::new(self.rng.uuid()), OperationId::new(self.rng.uuid()));
+        let id = ContainerId::new(self.rng.uuid());
+        let operation = OperationId::new(self.rng.uuid());
         let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
         self.write(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 60_000, ..Default::default() }))
             .await;

@@ -37,7 +37,8 @@ struct Cluster {
 impl Cluster {
     async fn new(workers: u32, labels: &[(&str, &str)]) -> Self {
         // These tests span hours. The heartbeats of a lone member would be most of their work.
-        let (heartbeat, election) = (Duration::from_millis(500), Duration::from_millis(1500));
+        let heartbeat = Duration::from_millis(500);
+        let election = Duration::from_millis(1500);
         let timers = raft::Settings { heartbeat, election_min: election, election_max: 2 * election, ..raft::Settings::default() };
         let rig = Fixture::with_raft(timers).await;
         let mut create = rig.rng.creation(KUBERNETES.driver, rig.template(TemplateSpec { coe: "kubernetes".to_owned(), ..swarm() }).await);
@@ -158,7 +159,8 @@ async fn lost_workers_beyond_the_limit_are_replaced_by_the_resize_that_the_reaso
     cluster.fleet(|fleet| ["worker-0", "worker-1"].map(|name| fleet.kill(name)));
     minutes(5).await;
     cluster.is_held("nodes_to_remove").await;
-    let (operation, remove) = (OperationId::new(cluster.rig.uuid()), vec!["worker-0".to_owned()]);
+    let operation = OperationId::new(cluster.rig.uuid());
+    let remove = vec!["worker-0".to_owned()];
     let resize = ClusterResize { id: cluster.id, node_count: 4, remove, operation, ..ClusterResize::default() };
     cluster.rig.done(Command::ClusterResize(resize)).await;
     cluster.recovers(4).await;
@@ -202,7 +204,8 @@ async fn a_users_retry_creates_the_worker_that_a_failed_healing_has_removed() {
     cluster.fleet(|fleet| fleet.kill("worker-0"));
     minutes(4).await;
     cluster.end_outage();
-    let (operation, retry) = (cluster.healings().await[0].id, OperationId::new(cluster.rig.uuid()));
+    let operation = cluster.healings().await[0].id;
+    let retry = OperationId::new(cluster.rig.uuid());
     cluster.rig.done(Command::OperationRetry(OperationRetry { operation, retry, secrets: None })).await;
     assert_eq!(cluster.rig.ended(retry).await.state(), State::Succeeded);
     assert_eq!(cluster.workers(), ["worker-1", "worker-2"]);
@@ -226,7 +229,8 @@ async fn a_healing_that_fails_before_the_removal_is_retried() {
 #[tokio::test(start_paused = true)]
 async fn a_failed_replacement_does_not_hold_another_group() {
     let cluster = Cluster::new(2, &[]).await;
-    let (id, operation) = (NodeGroupId::new(cluster.rig.uuid()), OperationId::new(cluster.rig.uuid()));
+    let id = NodeGroupId::new(cluster.rig.uuid());
+    let operation = OperationId::new(cluster.rig.uuid());
     let group =
         NodeGroup { id, cluster: cluster.id, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 1, ..NodeGroup::default() };
     cluster.rig.done(Command::NodeGroupCreate(NodeGroupCreate { group, operation, warning: None })).await;
@@ -274,15 +278,18 @@ async fn random_failures(seed: u8) -> (usize, usize) {
     let mut below = |bound: usize| usize::try_from(rng.next_u32()).unwrap() % bound;
     let size = 1 + below(8);
     let limit = (size * 2 / 5).max(1);
-    let (mut cluster, mut braked) = (Cluster::new(u32::try_from(size).unwrap(), &[]).await, 0);
+    let mut cluster = Cluster::new(u32::try_from(size).unwrap(), &[]).await;
+    let mut braked = 0;
     for _ in 0..3 {
-        let (before, removed_before) = (cluster.workers(), cluster.removed().len());
+        let before = cluster.workers();
+        let removed_before = cluster.removed().len();
         let dead: Vec<String> = before.iter().cycle().skip(below(size)).take(below(limit + 1)).cloned().collect();
         cluster.fleet(|fleet| dead.iter().for_each(|name| fleet.kill(name)));
         // The outage may begin at any stage of their healing, and spreads.
         sleep(Duration::from_secs(u64::try_from(below(240)).unwrap())).await;
         let hit: Vec<String> = before.iter().filter(|_| below(3) > 0).cloned().collect();
-        let (serving, already) = (cluster.workers(), cluster.removed().len());
+        let serving = cluster.workers();
+        let already = cluster.removed().len();
         cluster.begin_outage(Vec::new());
         cluster.fleet(|fleet| fleet.full = below(4) == 0);
         for name in &hit {
@@ -308,12 +315,14 @@ async fn random_failures(seed: u8) -> (usize, usize) {
 
 #[test]
 fn random_failures_cost_at_most_one_working_node_each_and_the_cluster_always_recovers() {
-    let (mut replaced, mut braked) = (0, 0);
+    let mut replaced = 0;
+    let mut braked = 0;
     for seed in 0..SEEDS {
         // A runtime of its own, or the members of earlier seeds would keep running.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         let counts = runtime.block_on(random_failures(seed));
-        (replaced, braked) = (replaced + counts.0, braked + counts.1);
+        replaced = replaced + counts.0;
+        braked = braked + counts.1;
     }
     assert!(replaced >= 16 && braked >= 16, "the histories are too tame: {replaced} {braked}");
 }

@@ -37,7 +37,8 @@ impl Cluster {
     async fn new(masters: u32, labels: &[(&str, &str)]) -> Self {
         let rig = Fixture::new().await;
         let mut create = rig.rng.creation(KUBERNETES.driver, rig.template(template("old")).await);
-        (create.master_count, create.node_count) = (masters, 2);
+        create.master_count = masters;
+        create.node_count = 2;
         create.spec.labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let (id, operation) = rig.begin_with(create).await;
         let cluster = Self { rig, id };
@@ -61,7 +62,8 @@ impl Cluster {
     }
 
     async fn resize(&self, node_count: u32, remove: &[&str]) -> OperationId {
-        let (operation, remove) = (OperationId::new(self.rig.uuid()), remove.iter().map(|name| (*name).to_owned()).collect());
+        let operation = OperationId::new(self.rig.uuid());
+        let remove = remove.iter().map(|name| (*name).to_owned()).collect();
         self.rig
             .done(Command::ClusterResize(ClusterResize { id: self.id, node_count, remove, operation, ..ClusterResize::default() }))
             .await;
@@ -69,7 +71,8 @@ impl Cluster {
     }
 
     async fn upgrade(&self, image: &str) -> OperationId {
-        let (template, operation) = (self.rig.template(template(image)).await, OperationId::new(self.rig.uuid()));
+        let template = self.rig.template(template(image)).await;
+        let operation = OperationId::new(self.rig.uuid());
         let upgrade = ClusterUpgrade { id: self.id, template, max_batch_size: 1, operation, ..ClusterUpgrade::default() };
         self.rig.done(Command::ClusterUpgrade(upgrade)).await;
         operation
@@ -148,7 +151,9 @@ async fn a_node_is_drained_then_removed_then_deleted_though_owners_die() {
 async fn deleting_a_group_drains_it_and_deleting_the_cluster_does_not() {
     let cluster = Cluster::new(1, &[]).await;
     let rig = &cluster.rig;
-    let (id, create, delete) = (NodeGroupId::new(rig.uuid()), OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
+    let id = NodeGroupId::new(rig.uuid());
+    let create = OperationId::new(rig.uuid());
+    let delete = OperationId::new(rig.uuid());
     let group =
         NodeGroup { id, cluster: cluster.id, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 1, ..NodeGroup::default() };
     rig.done(Command::NodeGroupCreate(NodeGroupCreate { group, operation: create, warning: None })).await;
@@ -178,7 +183,8 @@ async fn a_removal_waits_for_volumes_to_detach_but_does_not_fail_for_them() {
     static LOG: Mutex<Vec<u8>> = Mutex::new(Vec::new());
     let _subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(|| LOG.make_writer()).set_default();
     for (labels, detach_s, waited_s) in [(&[][..], 50, 50), (&[], 9999, 120), (&IMPATIENT, 9999, 60)] {
-        let (cluster, began) = (Cluster::new(1, labels).await, Instant::now());
+        let cluster = Cluster::new(1, labels).await;
+        let began = Instant::now();
         cluster.fleet(|fleet| fleet.detach_at = Some(began + Duration::from_secs(detach_s)));
         cluster.succeeds(cluster.resize(1, &[]).await).await;
         assert!((waited_s..waited_s + 30).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
@@ -191,7 +197,8 @@ async fn a_removal_waits_for_volumes_to_detach_but_does_not_fail_for_them() {
 #[tokio::test(start_paused = true)]
 async fn a_removal_gives_load_balancers_their_time_within_the_drain_limit() {
     for (labels, delay_s, waited_s) in [(&[][..], 40, 40), (&IMPATIENT, 120, 60)] {
-        let (cluster, began) = (Cluster::new(1, labels).await, Instant::now());
+        let cluster = Cluster::new(1, labels).await;
+        let began = Instant::now();
         cluster.fleet(|fleet| fleet.balancers = Some(Duration::from_secs(delay_s)));
         cluster.succeeds(cluster.resize(1, &[]).await).await;
         assert!((waited_s..waited_s + 30).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
@@ -324,7 +331,8 @@ async fn a_new_worker_that_does_not_join_costs_no_old_one() {
 async fn a_new_worker_that_is_not_initialized_costs_no_old_one() {
     let cluster = Cluster::new(1, &IMPATIENT).await;
     cluster.fleet(|fleet| (fleet.profile.in_place, fleet.uninitialized) = (false, Some("worker-2".to_owned())));
-    let (upgrade, reason) = (cluster.upgrade("new").await, ["the cloud controller has not initialized node worker-2"]);
+    let upgrade = cluster.upgrade("new").await;
+    let reason = ["the cloud controller has not initialized node worker-2"];
     cluster.fails(upgrade, &reason).await;
     cluster.fails(cluster.retry(upgrade).await, &reason).await;
     assert_eq!(cluster.events(), format!("{}, add worker-2", rebuilt("master-0")));

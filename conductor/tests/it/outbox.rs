@@ -182,7 +182,8 @@ async fn beyond_the_bound_events_are_lost_and_counted() {
     let lost = rig.read(|view| sink::query::by_name(view, "ear").unwrap().unwrap().lost).await;
     let serials: Vec<u64> = receiver.with(|inner| inner.taken.iter().map(|(_, event)| event.serial).collect());
     assert!(serials.windows(2).all(|pair| pair[0] + 1 == pair[1]), "what comes after the gap is whole");
-    let (first, last) = (serials[0], *serials.last().unwrap());
+    let first = serials[0];
+    let last = *serials.last().unwrap();
     assert_eq!(lost, first - 1, "the first serial says how many are missing, as does the sink's row");
     assert_eq!(last, rig.read(|view| model::meta::Meta::read(view).unwrap().event_serial).await);
 }

@@ -118,8 +118,11 @@ impl History {
 
     async fn resize(&mut self, group: &NodeGroup, node_count: u32, remove: Vec<String>) {
         let expected = self.groups.get_mut(&group.name).unwrap();
-        (expected.size, expected.floor) = (node_count, expected.floor.min(node_count));
-        let (id, group, operation) = (self.cluster, Some(group.id), self.operation());
+        expected.size = node_count;
+        expected.floor = expected.floor.min(node_count);
+        let id = self.cluster;
+        let group = Some(group.id);
+        let operation = self.operation();
         self.accept(Command::ClusterResize(ClusterResize { id, group, node_count, remove, operation, ..ClusterResize::default() })).await;
     }
 
@@ -149,7 +152,8 @@ impl History {
         }
         let max = Some(100 + self.rng.next_u32() % 100);
         self.groups.get_mut(&group.name).unwrap().max = max;
-        let (expected_revision, operation) = (group.revision, self.operation());
+        let expected_revision = group.revision;
+        let operation = self.operation();
         let group = NodeGroup { max_node_count: max, ..group };
         self.accept(Command::NodeGroupUpdate(NodeGroupUpdate { group, expected_revision, operation, warning: None })).await;
     }
@@ -259,7 +263,8 @@ impl History {
 
     async fn check_result(&mut self) {
         self.settle().await;
-        let (cluster, nodes) = (self.rig.cluster(self.cluster).await.unwrap(), self.rig.outside.machines(self.cluster));
+        let cluster = self.rig.cluster(self.cluster).await.unwrap();
+        let nodes = self.rig.outside.machines(self.cluster);
         assert_eq!(cluster.status(), Status::UpdateComplete, "{:?} after {:#?}", cluster.status_reason, self.log);
         let wanted = |node: &drivers_core::ObservedNode| node.master || self.groups.contains_key(node.group.as_ref().unwrap());
         assert!(nodes.iter().all(|node| wanted(node) && !self.named.contains(&node.name)), "{nodes:?} after {:#?}", self.log);
@@ -277,7 +282,10 @@ impl History {
 
 #[test]
 fn overlapping_requests_remove_exactly_the_named_nodes_and_all_take_effect() {
-    let (mut merged, mut queued, mut named, mut healed) = (0, 0, 0, 0);
+    let mut merged = 0;
+    let mut queued = 0;
+    let mut named = 0;
+    let mut healed = 0;
     for seed in 0..SEEDS {
         // A runtime of its own, or the members of earlier seeds would keep running.
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();

@@ -18,7 +18,8 @@ use crate::{
 
 #[tokio::test(start_paused = true)]
 async fn lease_survives_a_busy_runtime_but_not_a_stopped_one() {
-    let (disk, rng) = (SimDisk::new(1), Arc::new(Counting::default()));
+    let disk = SimDisk::new(1);
+    let rng = Arc::new(Counting::default());
     let store = Store::create(disk.attach(), Uuid::from_u128(77), 1).await.unwrap();
     raft::bootstrap(boot(store, &rng), Instant::now() + LIMIT).await.unwrap().abort().await;
     // Nothing drives this runtime, so none of its tasks ever runs.
@@ -70,7 +71,8 @@ async fn overdue_polls_take_turns_and_delay_no_operation() {
     let before = rig.outside.count("look");
     (0..500).for_each(|_| rig.outside.script("look", ScriptedFault::Slow(8 * second)));
     sleep(second * 3 / 2).await;
-    let (started, waiting) = (rig.outside.count("look") - before, rig.metrics.counts().polls_waiting);
+    let started = rig.outside.count("look") - before;
+    let waiting = rig.metrics.counts().polls_waiting;
     assert!((128..=256).contains(&started) && started as u64 + waiting == 500, "{started} started, {waiting} waiting");
     let began = Instant::now();
     join_all(begun.iter().map(|(cluster, _)| rig.begin_container(*cluster))).await;

@@ -67,7 +67,8 @@ async fn restart_all(group: &mut Group) {
 
 #[tokio::test(start_paused = true)]
 async fn a_bay_fails_over_only_to_a_member_with_its_engine() {
-    let (shared, own) = (ScriptedBackend::default(), ScriptedBackend::default());
+    let shared = ScriptedBackend::default();
+    let own = ScriptedBackend::default();
     set_id(&shared, "shared");
     set_id(&own, "own");
     let mut group = Group::with_backends([&shared, &own, &shared]).await;
@@ -157,7 +158,8 @@ async fn a_bay_follows_an_engine_that_only_changed_its_id() {
 #[tokio::test(start_paused = true)]
 async fn bays_without_a_recorded_engine_keep_working_on_a_shared_engine() {
     let mut group = Group::new().await;
-    let (kept, removed_by_hand) = (group.bay("kept").await, group.bay("removed").await);
+    let kept = group.bay("kept").await;
+    let removed_by_hand = group.bay("removed").await;
     assert_eq!(recorded(&read(&group, kept).await), None);
     group.outside.world(|world| world.networks.remove(&removed_by_hand));
     set_id(&group.outside, "shared");

@@ -55,9 +55,11 @@ async fn one_in_ten_unchanged_polls_scans_the_records() {
         rig.created_container(rig.bay().await).await;
     }
     sleep(10 * second).await;
-    let (scans, polls) = (rig.disk.scans(), rig.metrics.counts().looks);
+    let scans = rig.disk.scans();
+    let polls = rig.metrics.counts().looks;
     sleep(60 * second).await;
-    let (scans, polls) = (rig.disk.scans() - scans, rig.metrics.counts().looks - polls);
+    let scans = rig.disk.scans() - scans;
+    let polls = rig.metrics.counts().looks - polls;
     // A comparison takes about seven scans.
     assert!(polls > 1_500 && (polls / 2..polls * 3 / 2).contains(&scans), "{scans} scans for {polls} polls");
 }
@@ -66,7 +68,8 @@ async fn one_in_ten_unchanged_polls_scans_the_records() {
 async fn the_next_poll_of_an_idle_cluster_finds_a_change_on_either_side() {
     let rig = Fixture::new().await;
     let cluster = rig.bay().await;
-    let (id, epoch) = (rig.created_container(cluster).await, rig.epoch(cluster).await);
+    let id = rig.created_container(cluster).await;
+    let epoch = rig.epoch(cluster).await;
     let polls = async |count: usize| {
         let until = rig.outside.count("look") + count;
         while rig.outside.count("look") < until {
@@ -130,7 +133,8 @@ async fn one_lost_response_is_tolerated_and_silence_makes_health_unknown() {
 async fn a_recent_status_saves_a_call_but_hides_no_failure() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let (id, healthy) = (rig.created_container(bay).await, rig.outside.look().await.unwrap());
+    let id = rig.created_container(bay).await;
+    let healthy = rig.outside.look().await.unwrap();
     rig.outside.world(|world| world.recent_look = Some(healthy));
     let looks = rig.outside.count("look");
     rig.outside.set_status(id, ContainerStatus::Paused);
@@ -165,18 +169,21 @@ async fn change_storm_gives_larger_entries_not_more() {
     }
     assert_eq!(rig.ended(last.unwrap()).await.state(), State::Succeeded);
     sleep(Duration::from_secs(300)).await;
-    let (quiet, looks) = (rig.handle.status().applied, rig.outside.count("look"));
+    let quiet = rig.handle.status().applied;
+    let looks = rig.outside.count("look");
     sleep(Duration::from_secs(300)).await;
     assert_eq!(rig.handle.status().applied, quiet, "looks that show nothing new write nothing");
     assert!(rig.outside.count("look") - looks >= 300 * 3);
 
     rig.outside.flap(true);
     sleep(Duration::from_secs(80)).await;
-    let (before, counts) = (rig.handle.status().applied, rig.metrics.counts());
+    let before = rig.handle.status().applied;
+    let counts = rig.metrics.counts();
     sleep(Duration::from_secs(60)).await;
     let after = rig.metrics.counts();
     let entries = rig.handle.status().applied - before;
-    let (seen, reports) = (after.observations - counts.observations, after.reports - counts.reports);
+    let seen = after.observations - counts.observations;
+    let reports = after.reports - counts.reports;
     assert!(seen > 1_000, "this is a storm: {seen} changes in a minute");
     assert!(entries <= 600 + 10 && entries >= reports, "{entries} entries for {seen} changes");
     assert!(seen > 2 * reports, "{seen} in {reports}");

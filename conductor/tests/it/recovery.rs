@@ -138,8 +138,10 @@ async fn a_forced_deletion_that_works_leaves_nothing() {
 async fn panicking_step_is_retried_and_blocks_nothing_else() {
     let rig = Fixture::new().await;
     let bay = rig.bay().await;
-    let (first, second) = (rig.created_container(bay).await, rig.created_container(bay).await);
-    let (made, began) = (rig.outside.made(), Instant::now());
+    let first = rig.created_container(bay).await;
+    let second = rig.created_container(bay).await;
+    let made = rig.outside.made();
+    let began = Instant::now();
     rig.outside.script("start", ScriptedFault::Panics);
     let (start, _) = rig.begin_act(first, Kind::ContainerStart).await;
     called(&rig, "start", 1).await;

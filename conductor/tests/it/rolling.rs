@@ -275,7 +275,9 @@ async fn grouped_nodes_pass_the_contract() {
 async fn node_groups_are_created_and_deleted_across_owner_crashes() {
     let mut rig = Fixture::new().await;
     let bay = racks(&rig, &[]).await;
-    let (group, made, gone) = (NodeGroupId::new(rig.uuid()), OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
+    let group = NodeGroupId::new(rig.uuid());
+    let made = OperationId::new(rig.uuid());
+    let gone = OperationId::new(rig.uuid());
     let spec = NodeGroup { id: group, cluster: bay, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 2, ..NodeGroup::default() };
     rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: spec, operation: made, warning: None })).await;
     assert_eq!(rig.ended(made).await.state(), State::Succeeded);
@@ -297,7 +299,9 @@ async fn node_groups_are_created_and_deleted_across_owner_crashes() {
 async fn failed_node_in_a_deleting_group_is_skipped_and_hides_no_other() {
     let rig = Fixture::new().await;
     let bay = racks(&rig, &[("auto_healing_enabled", "true"), ("auto_healing_after", "60")]).await;
-    let (group, made, gone) = (NodeGroupId::new(rig.uuid()), OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
+    let group = NodeGroupId::new(rig.uuid());
+    let made = OperationId::new(rig.uuid());
+    let gone = OperationId::new(rig.uuid());
     let spec = NodeGroup { id: group, cluster: bay, name: "gpu".to_owned(), role: "gpu".to_owned(), node_count: 1, ..NodeGroup::default() };
     rig.done(Command::NodeGroupCreate(NodeGroupCreate { group: spec, operation: made, warning: None })).await;
     assert_eq!(rig.ended(made).await.state(), State::Succeeded);
@@ -321,7 +325,8 @@ async fn rollback_removes_nodes_of_a_failed_scale_up() {
     let bay = racks(&rig, &[]).await;
     // The machines are made before this call fails.
     rig.outside.script("provision.update", ScriptedFault::Fails(Error::Refused("no room".to_owned())));
-    let (grow, back) = (OperationId::new(rig.uuid()), OperationId::new(rig.uuid()));
+    let grow = OperationId::new(rig.uuid());
+    let back = OperationId::new(rig.uuid());
     let update = ClusterUpdate { id: bay, node_count: Some(7), operation: grow, rollback: Some(back), ..ClusterUpdate::default() };
     rig.done(Command::ClusterUpdate(update)).await;
     assert_eq!(rig.ended(grow).await.state(), State::Failed);

@@ -382,7 +382,8 @@ impl Provisioner for ScriptedBackend {
         self.call("provision.look", 0, move |world| Ok(world.networks.get(&id).copied().map(found))).await
     }
     async fn create(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
-        let (id, trust) = (cluster.id, cluster.trust.clone());
+        let id = cluster.id;
+        let trust = cluster.trust.clone();
         self.call("provision.create", mark.epoch, move |world| {
             world.told.extend(trust);
             Ok(Progress::Done(world.provisioned(id)))
@@ -535,7 +536,9 @@ impl Engine for ScriptedBackend {
         self.call("container", 0, move |world| Ok(world.containers.get(&id).cloned())).await
     }
     async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
-        let (mark, id, name) = (*mark, container.id, container.spec.name.clone());
+        let mark = *mark;
+        let id = container.id;
+        let name = container.spec.name.clone();
         self.call("create", mark.epoch, move |world| Ok(world.create(&mark, id, &name))).await
     }
     async fn start(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
@@ -561,7 +564,9 @@ impl Engine for ScriptedBackend {
         Ok(self.world(|world| world.workloads.values().map(|(seen, _)| seen.clone()).filter(|seen| seen.cluster == cluster).collect()))
     }
     async fn apply(&self, mark: &Mark, workload: &DesiredWorkload) -> Result<Progress<ObservedWorkload>, Error> {
-        let (mark, id, name) = (*mark, workload.id, workload.name.clone());
+        let mark = *mark;
+        let id = workload.id;
+        let name = workload.name.clone();
         self.call("apply", mark.epoch, move |world| Ok(Progress::Done(world.apply(&mark, id, name)))).await
     }
     /// As with real engines, the deletion completes one poll later.

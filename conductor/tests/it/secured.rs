@@ -159,7 +159,8 @@ async fn a_rotation_is_followed_phase_by_phase() {
     let operation = bay.begin(&rig, secrets).await;
     rig.ended(operation).await;
     let (secrets, new) = bay.authority();
-    let (word, operation) = (Arc::new(Notify::new()), OperationId::new(rig.uuid()));
+    let word = Arc::new(Notify::new());
+    let operation = OperationId::new(rig.uuid());
     rig.outside.script("rotate", ScriptedFault::Held(Arc::clone(&word)));
     rig.done(Command::ClusterRotate(ClusterRotate { id: bay.id, expected_revision: 0, operation, secrets: Some(secrets) })).await;
     bay.shown(&rig, "the old one while both are trusted", |access| is_of(access, &old, &[&old, &new])).await;
@@ -188,7 +189,8 @@ async fn each_ca_expiry_is_reported_once_across_a_crash() {
     let rig = rig.crash().await;
     assert_eq!(warnings(&rig, &bay).await, (told, days));
     for (days, count) in [(91, 1), (60, 2)] {
-        let (operation, secrets) = (OperationId::new(rig.uuid()), Some(bay.ca_valid_for(days).0));
+        let operation = OperationId::new(rig.uuid());
+        let secrets = Some(bay.ca_valid_for(days).0);
         rig.done(Command::ClusterRotate(ClusterRotate { id: bay.id, expected_revision: 0, operation, secrets })).await;
         let (told, left) = warnings(&rig, &bay).await;
         assert_eq!((told.len(), left), (count, days.cast_signed()), "{told:?}");
@@ -215,7 +217,8 @@ async fn member_without_the_key_reports_it() {
 
 #[tokio::test(start_paused = true)]
 async fn boot_secrets_need_the_master_key() {
-    let (bay, rig) = (Bay::new(), Fixture::new().await);
+    let bay = Bay::new();
+    let rig = Fixture::new().await;
     let (secrets, _) = bay.authority();
     let operation = bay.begin(&rig, secrets).await;
     let ended = rig.ended(operation).await;

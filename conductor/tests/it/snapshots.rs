@@ -58,7 +58,9 @@ async fn slow_clusters_of_one_project_delay_no_other() {
 #[tokio::test(start_paused = true)]
 async fn a_full_quota_refuses_only_the_routine_snapshots_of_its_project() {
     let fixture = start().await;
-    let (one, two, foreign) = (cluster(&fixture, "a").await, cluster(&fixture, "a").await, cluster(&fixture, "b").await);
+    let one = cluster(&fixture, "a").await;
+    let two = cluster(&fixture, "a").await;
+    let foreign = cluster(&fixture, "b").await;
     let stored = [take(&fixture, one, Trigger::Manual).await.id, take(&fixture, two, Trigger::Schedule).await.id];
     let refused = take(&fixture, one, Trigger::Manual).await;
     assert!(refused.state() == State::Failed && refused.error().contains("quota of 10 MiB, of which 8 MiB"), "{refused:?}");

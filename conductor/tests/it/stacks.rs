@@ -30,7 +30,8 @@ async fn begin(rig: &Fixture, labels: &[(&str, &str)]) -> (ClusterId, OperationI
     member.drivers.push(INSTANT.driver.to_owned());
     rig.done(Command::MemberStarted(MemberStarted { member })).await;
     let mut create = rig.rng.creation(INSTANT.driver, rig.template(TemplateSpec { coe: "kubernetes".to_owned(), ..swarm() }).await);
-    (create.master_count, create.spec.master_lb_enabled) = (3, true);
+    create.master_count = 3;
+    create.spec.master_lb_enabled = true;
     create.spec.labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     rig.begin_with(create).await
 }
@@ -58,7 +59,8 @@ async fn groups(rig: &Fixture, id: ClusterId) -> Vec<NodeGroup> {
 }
 
 async fn replace_master(rig: &Fixture, id: ClusterId, name: &str) -> OperationId {
-    let (group, operation) = (Some(groups(rig, id).await[0].id), OperationId::new(rig.uuid()));
+    let group = Some(groups(rig, id).await[0].id);
+    let operation = OperationId::new(rig.uuid());
     let resize = ClusterResize { id, group, node_count: 3, remove: vec![name.to_owned()], operation, ..ClusterResize::default() };
     rig.done(Command::ClusterResize(resize)).await;
     operation
@@ -144,7 +146,8 @@ async fn a_node_group_has_its_stack_id_when_its_creation_completes() {
         async || groups(&rig, id).await.into_iter().filter_map(|group| Some((group.name, group.backend_id?))).collect::<BTreeMap<_, _>>();
     let expected = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), format!("stack-{name}"))).collect::<BTreeMap<_, _>>();
     assert_eq!(ids().await, expected(&["default-worker"]));
-    let (group, operation) = (NodeGroupId::new(rig.uuid()), OperationId::new(rig.uuid()));
+    let group = NodeGroupId::new(rig.uuid());
+    let operation = OperationId::new(rig.uuid());
     let group = NodeGroup { id: group, cluster: id, name: "gpu".to_owned(), role: "gpu".to_owned(), ..NodeGroup::default() };
     rig.done(Command::NodeGroupCreate(NodeGroupCreate { group, operation, warning: None })).await;
     assert_eq!(rig.ended(operation).await.state(), State::Succeeded);

@@ -16,7 +16,8 @@ async fn a_change_at_any_time_of_a_takeover_shows_right_after_the_assignment() {
         // No regular poll falls into the test.
         let mut group = Group::with_settings(Settings { looks: (600 * SECOND, 600 * SECOND), ..Settings::default() }).await;
         let leader = group.leader().unwrap().0;
-        let (victim, mut clusters) = (if of_leader { leader } else { leader % 3 + 1 }, Vec::new());
+        let victim = if of_leader { leader } else { leader % 3 + 1 };
+        let mut clusters = Vec::new();
         sleep(2 * SECOND).await;
         for number in 0..12 {
             let cluster = group.bay(&format!("bay{number}")).await;

@@ -38,7 +38,8 @@ impl Trusts for ScriptedBackend {
         token: &str,
         _: Option<&drivers_core::trust::Token>,
     ) -> Result<DelegatedTrust, Error> {
-        let (name, token) = (trustee.to_owned(), token.to_owned());
+        let name = trustee.to_owned();
+        let token = token.to_owned();
         let delegated = DelegatedTrust { trustee_user_id: format!("id of {trustee}"), trust_id: format!("from {token}") };
         self.call("trust.lend", 0, move |world| {
             world.trustees.insert(name, token);

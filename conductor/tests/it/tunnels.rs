@@ -25,7 +25,8 @@ fn connect(group: &Group, member: u64, cluster: ClusterId) -> DuplexStream {
 fn master(io: DuplexStream) -> JoinHandle<usize> {
     tokio::spawn(async move {
         let (reader, mut writer) = tokio::io::split(io);
-        let (mut reader, mut lines) = (BufReader::new(reader), String::new());
+        let mut reader = BufReader::new(reader);
+        let mut lines = String::new();
         while !lines.ends_with("open\n") {
             assert_ne!(reader.read_line(&mut lines).await.unwrap(), 0);
         }
@@ -37,7 +38,8 @@ fn master(io: DuplexStream) -> JoinHandle<usize> {
 
 async fn assert_echo(group: &Group) {
     let (mut reader, mut writer) = tokio::io::split(group.members[&1].tunnels.dial(CLUSTER).await.unwrap());
-    let (sent, mut received) = (Vec::from_iter((0..=255).cycle().take(100_000)), vec![0; 100_000]);
+    let sent = Vec::from_iter((0..=255).cycle().take(100_000));
+    let mut received = vec![0; 100_000];
     let send = async {
         writer.write_all(&sent).await?;
         writer.flush().await
@@ -52,7 +54,8 @@ async fn a_tunnel_is_relayed_and_the_next_one_outlives_a_members_death() {
     let foreign = master(connect(&group, 1, ClusterId::new(Uuid::from_u128(8))));
     assert!(group.members[&1].tunnels.dial(CLUSTER).await.is_err());
     // A master that has vanished neither replies nor closes.
-    let (first, _silent) = (master(connect(&group, 2, CLUSTER)), connect(&group, 2, CLUSTER));
+    let first = master(connect(&group, 2, CLUSTER));
+    let _silent = connect(&group, 2, CLUSTER);
     sleep(Duration::from_secs(60)).await;
     assert_echo(&group).await;
     assert_eq!(first.await.unwrap(), 3);

@@ -57,7 +57,8 @@ async fn bay(rig: &Fixture, driver: &str) -> ClusterId {
 
 /// Starts creating a container with a volume.
 async fn begin(rig: &Fixture, cluster: ClusterId) -> (ContainerId, OperationId) {
-    let (id, operation) = (ContainerId::new(rig.uuid()), OperationId::new(rig.uuid()));
+    let id = ContainerId::new(rig.uuid());
+    let operation = OperationId::new(rig.uuid());
     let volumes = vec![Volume { mount_path: "/data".to_owned(), size: Some(1), ..Volume::default() }];
     let spec = ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), volumes, ..ContainerSpec::default() };
     rig.done(Command::ContainerCreate(ContainerCreate { id, cluster, spec, operation, timeout_ms: 600_000, ..Default::default() })).await;
@@ -83,7 +84,8 @@ async fn dies_over(mut rig: Fixture, calls: &[&'static str]) -> Fixture {
 async fn volume_follows_its_container_across_crashes() {
     let rig = Fixture::new().await;
     let bay = bay(&rig, "local").await;
-    let (makes, removes) = (["volume.create", "volume.attach", "create"], ["remove", "volume.detach", "volume.delete"]);
+    let makes = ["volume.create", "volume.attach", "create"];
+    let removes = ["remove", "volume.detach", "volume.delete"];
     for call in makes.into_iter().chain(["start"]).chain(removes) {
         rig.outside.script(call, ScriptedFault::Silent(Duration::ZERO));
     }

@@ -47,7 +47,8 @@ async fn start(group: &Group, successor: TemplateId, limits: Limits) {
 
 /// Kills the leader during every third wave, until `is_done` has held for a minute.
 async fn run_until(region: &mut Region, is_done: impl Fn(&Fleet) -> bool) -> Fleet {
-    let (mut waves, mut quiet) = (0, 0);
+    let mut waves = 0;
+    let mut quiet = 0;
     for _ in 0..1000 {
         region.run(Duration::from_secs(10)).await;
         let fleet = region.group.view(|view| catalog::entry(view, OLD).unwrap().unwrap().fleet.unwrap()).await;
@@ -110,7 +111,8 @@ async fn a_fleet_is_upgraded_in_waves_inside_its_windows_and_a_broken_image_stop
     // The upgrades of a wave are accepted by one entry.
     let mut waves = BTreeMap::<u64, Vec<Operation>>::new();
     for cluster in clusters(&region.group).await {
-        let (upgrades, offset_ms) = (upgrades(&region.group, &cluster).await, [(FIRST, 0), (SECOND, FOUR_HOURS_MS)]);
+        let upgrades = upgrades(&region.group, &cluster).await;
+        let offset_ms = [(FIRST, 0), (SECOND, FOUR_HOURS_MS)];
         let due =
             offset_ms.iter().filter(|(window, _)| cluster.wanted.labels[LABEL] == *window).map(|(_, ms)| Some(1_700_000_000_000 + ms));
         assert_eq!(Vec::from_iter(upgrades.iter().map(|upgrade| upgrade.accepted_wall_ms)), Vec::from_iter(due), "{:?}", cluster.wanted);
@@ -119,10 +121,12 @@ async fn a_fleet_is_upgraded_in_waves_inside_its_windows_and_a_broken_image_stop
             waves.entry(upgrade.accepted).or_default().push(upgrade);
         }
     }
-    let (mut succeeded, mut ended_ms) = (0, 0);
+    let mut succeeded = 0;
+    let mut ended_ms = 0;
     for wave in waves.values() {
         assert!(wave.len() <= succeeded.clamp(2, limits.max_wave as usize) && wave[0].accepted_ms >= ended_ms);
-        (succeeded, ended_ms) = (succeeded + wave.len(), wave.iter().filter_map(|upgrade| upgrade.ended_ms).max().unwrap());
+        succeeded = succeeded + wave.len();
+        ended_ms = wave.iter().filter_map(|upgrade| upgrade.ended_ms).max().unwrap();
     }
     println!("{size} clusters, waves of {:?}", Vec::from_iter(waves.values().map(Vec::len)));
 }

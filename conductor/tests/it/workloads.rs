@@ -15,7 +15,8 @@ use tokio::time::sleep;
 use crate::{fixture::Fixture, scripted::ScriptedFault};
 
 fn spec() -> WorkloadSpec {
-    let (namespace, manifest) = ("default".to_owned(), "metadata: {name: web}".to_owned());
+    let namespace = "default".to_owned();
+    let manifest = "metadata: {name: web}".to_owned();
     WorkloadSpec { kind: WorkloadKind::Pod.into(), namespace, name: "web".to_owned(), manifest, ..WorkloadSpec::default() }
 }
 
@@ -24,7 +25,8 @@ async fn stored(rig: &Fixture, id: WorkloadId) -> Option<Workload> {
 }
 
 async fn begin(rig: &Fixture, cluster: ClusterId) -> (WorkloadId, OperationId) {
-    let (id, operation) = (WorkloadId::new(rig.uuid()), OperationId::new(rig.uuid()));
+    let id = WorkloadId::new(rig.uuid());
+    let operation = OperationId::new(rig.uuid());
     rig.done(Command::WorkloadCreate(WorkloadCreate { id, cluster, spec: spec(), operation, timeout_ms: 60_000, ..Default::default() }))
         .await;
     (id, operation)

@@ -213,7 +213,8 @@ fn containerd_is_restarted_only_for_a_setting_that_it_reads_at_its_start() {
 
 #[test]
 fn a_node_with_a_long_name_can_request_a_certificate() {
-    let (directory, name) = (tempfile::tempdir().unwrap(), "n".repeat(63));
+    let directory = tempfile::tempdir().unwrap();
+    let name = "n".repeat(63);
     let script = format!(
         "{}\nfolder=.\nname() {{ echo {name}; }}\nopenssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out kubelet.key\n\
          signing_request | openssl req -noout -subject -nameopt RFC2253",

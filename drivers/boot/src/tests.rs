@@ -136,7 +136,8 @@ fn node_adopts_each_ca_and_signals_once() {
     let nothing = ["OUTSIDE", "BALANCER", "BALANCER_OUTSIDE", "PROXY"].map(|name| (name, ""));
     let answers = ["both", "new"].map(|phase| {
         let created = CertificateAuthority::new("cluster", 1_800_000_000_000).unwrap();
-        let (trusted, key) = (created.certificate_pem(), created.key());
+        let trusted = created.certificate_pem();
+        let key = created.key();
         let told = json!({"jeroboam.ca.0": trusted, "jeroboam.ca.1": "", "jeroboam.ca.key": key.pem(), "jeroboam.rotation": phase,
             "jeroboam.signal_token": phase});
         (json!({"uuid": "x", "meta": told}).to_string(), trusted.to_owned())

@@ -15,7 +15,8 @@ pub const KUBERNETES: &str = "kubernetes";
 
 /// Whether a label or field has an effect on a cluster whose API uses TLS.
 pub fn honours(driver: &str, subject: Subject<'_>, setting: Setting<'_>) -> bool {
-    let (kubernetes, own_network) = (subject.template.coe == KUBERNETES, subject.cluster.fixed_network.is_none());
+    let kubernetes = subject.template.coe == KUBERNETES;
+    let own_network = subject.cluster.fixed_network.is_none();
     match setting {
         Setting::Group("flavor_id" | "image_id" | "docker_volume_size")
         | Setting::Field("keypair" | "flavor_id" | "master_flavor_id" | "docker_volume_size" | "server_type")

@@ -81,8 +81,10 @@ impl Options {
 /// Returns the ranges of pods and services. Fails on an invalid label.
 pub fn ranges(labels: &Labels, network_driver: Option<&str>) -> Result<ClusterRanges, Error> {
     // The controller manager gives each node a /24, by default, of the pod range, and at most 2^16 of them.
-    let (pod_label, service_label) = (labels::pod_range(labels, network_driver), labels::SERVICE_CLUSTER_IP_RANGE);
-    let (pods, services) = (pod_label.cidr(labels)?, service_label.cidr(labels)?);
+    let pod_label = labels::pod_range(labels, network_driver);
+    let service_label = labels::SERVICE_CLUSTER_IP_RANGE;
+    let pods = pod_label.cidr(labels)?;
+    let services = service_label.cidr(labels)?;
     if network::overlap(pods, services) {
         return Err(Error::Refused(format!("label {} overlaps the service range {services}: the pod range is {pods}", pod_label.name)));
     }

@@ -87,7 +87,8 @@ mod tests {
     async fn call(sweep: &Sweep<String>, count: usize, delay: Duration, broken: &str) -> (Result<Vec<String>, Error>, usize) {
         let logins = Cell::new(0);
         let list = |id: &str| {
-            let (id, logins) = (id.to_owned(), &logins);
+            let id = id.to_owned();
+            let logins = &logins;
             async move {
                 logins.set(logins.get() + 1);
                 tokio::time::sleep(delay).await;
@@ -102,7 +103,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn hundreds_of_slow_projects_are_listed_over_several_calls() {
-        let (sweep, delay) = (Sweep::default(), Duration::from_millis(1500));
+        let sweep = Sweep::default();
+        let delay = Duration::from_millis(1500);
         for done in (40..400).step_by(40) {
             let error = call(&sweep, 400, delay, "").await.0.unwrap_err();
             assert!(error.to_string().contains(&format!("listed {done} of 400 projects")), "{error}");

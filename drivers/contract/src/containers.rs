@@ -10,7 +10,8 @@ use crate::{CheckResult, Fixture, LONG_RUNNING, ensure, fails, succeeds, until};
 
 /// Checks that repeated and concurrent creates yield one container, which its cluster lists.
 pub async fn adoption(fixture: &Fixture) -> CheckResult {
-    let (engine, desired) = (&fixture.engine, fixture.desired(1, LONG_RUNNING));
+    let engine = &fixture.engine;
+    let desired = fixture.desired(1, LONG_RUNNING);
     ensure(succeeds("look before", engine.container(desired.id).await)?.is_none(), "what was not made is not there")?;
     let created = succeeds("create", engine.create(&fixture.mark(7), &desired).await)?;
     shows(fixture, &created, &desired)?;
@@ -54,9 +55,11 @@ fn shows(fixture: &Fixture, observed: &ObservedContainer, desired: &DesiredConta
 
 /// Checks that a call which is cancelled at any point, and repeated by a new owner, leaves one container, and finally none.
 pub async fn interruption(fixture: &Fixture) -> CheckResult {
-    let (engine, desired) = (&fixture.engine, fixture.desired(71, LONG_RUNNING));
+    let engine = &fixture.engine;
+    let desired = fixture.desired(71, LONG_RUNNING);
     for moment in 0..12_u64 {
-        let (former, successor) = (fixture.mark(2 * moment + 1), fixture.mark(2 * moment + 2));
+        let former = fixture.mark(2 * moment + 1);
+        let successor = fixture.mark(2 * moment + 2);
         let cancel_after = Duration::from_micros(1500 * moment);
         // A crashed owner never sees the result.
         drop(tokio::time::timeout(cancel_after, engine.create(&former, &desired)).await);
@@ -80,7 +83,9 @@ pub async fn interruption(fixture: &Fixture) -> CheckResult {
 
 /// Checks that start, stop, reboot and remove reach their states, also when repeated.
 pub async fn lifecycle(fixture: &Fixture) -> CheckResult {
-    let (engine, mark, desired) = (&fixture.engine, fixture.mark(1), fixture.desired(11, LONG_RUNNING));
+    let engine = &fixture.engine;
+    let mark = fixture.mark(1);
+    let desired = fixture.desired(11, LONG_RUNNING);
     let status = |observed: ObservedContainer| observed.status;
     succeeds("create", engine.create(&mark, &desired).await)?;
     ensure(
@@ -121,7 +126,9 @@ pub async fn lifecycle(fixture: &Fixture) -> CheckResult {
 
 /// Checks pause and unpause, and that invalid transitions are rejected.
 pub async fn pausing(fixture: &Fixture) -> CheckResult {
-    let (engine, mark, id) = (&fixture.engine, fixture.mark(1), fixture.id(21));
+    let engine = &fixture.engine;
+    let mark = fixture.mark(1);
+    let id = fixture.id(21);
     succeeds("create", engine.create(&mark, &fixture.desired(21, LONG_RUNNING)).await)?;
     let error = fails("pausing what is stopped", engine.pause(&mark, id).await)?;
     ensure(error.class() == Class::State, "pausing what is stopped is refused for its state")?;
@@ -143,8 +150,10 @@ pub async fn pausing(fixture: &Fixture) -> CheckResult {
 
 /// Checks that user-given names may collide, and that one cluster cannot change another's containers.
 pub async fn ownership(fixture: &Fixture) -> CheckResult {
-    let (engine, mark) = (&fixture.engine, fixture.mark(1));
-    let (mut first, mut second) = (fixture.desired(31, LONG_RUNNING), fixture.desired(32, LONG_RUNNING));
+    let engine = &fixture.engine;
+    let mark = fixture.mark(1);
+    let mut first = fixture.desired(31, LONG_RUNNING);
+    let mut second = fixture.desired(32, LONG_RUNNING);
     first.spec.name = "the same".to_owned();
     second.spec.name = "the same".to_owned();
     succeeds("create", engine.create(&mark, &first).await)?;
@@ -168,7 +177,9 @@ pub async fn ownership(fixture: &Fixture) -> CheckResult {
 
 /// Checks that a missing container is reported as gone, and that an invalid create is rejected without leftovers.
 pub async fn refusals(fixture: &Fixture) -> CheckResult {
-    let (engine, mark, id) = (&fixture.engine, fixture.mark(1), fixture.id(41));
+    let engine = &fixture.engine;
+    let mark = fixture.mark(1);
+    let id = fixture.id(41);
     for (what, response) in
         [("start", engine.start(&mark, id).await), ("stop", engine.stop(&mark, id).await), ("reboot", engine.reboot(&mark, id).await)]
     {
@@ -205,7 +216,8 @@ pub async fn refusals(fixture: &Fixture) -> CheckResult {
 
 /// Checks that the create, the start or the later status names a missing image.
 async fn missing_image(fixture: &Fixture, desired: &DesiredContainer) -> CheckResult {
-    let (engine, mark) = (&fixture.engine, fixture.mark(1));
+    let engine = &fixture.engine;
+    let mark = fixture.mark(1);
     let created = match engine.create(&mark, desired).await {
         Ok(_) => engine.start(&mark, desired.id).await.map(drop),
         Err(error) => Err(error),

@@ -245,7 +245,8 @@ pub async fn groups(registry: &Registry, desired: &DesiredCluster, seed: u128) -
     let first = ids(&cluster.nodes().await?);
     for (moment, serial) in (1..=5).zip(3..) {
         cluster.pooled(cluster.group(serial, POOL, ROLE_WORKER, 2));
-        let (cancel_after, former) = (Duration::from_millis(3 * moment), cluster.mark(10 * moment));
+        let cancel_after = Duration::from_millis(3 * moment);
+        let former = cluster.mark(10 * moment);
         drop(tokio::time::timeout(cancel_after, cluster.provisioner.update(&former, &cluster.desired)).await);
         cluster.resized(10 * moment + 1).await?;
         let pool = cluster.pool().await?;

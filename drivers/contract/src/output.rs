@@ -89,7 +89,8 @@ async fn text(fixture: &Fixture, options: &LogOptions) -> Result<String, String>
 
 /// Collects a stream as text, and counts its chunks.
 async fn read(mut stream: BoxStream<'static, Result<Bytes, Error>>) -> Result<(String, usize), String> {
-    let (mut bytes, mut chunks) = (Vec::new(), 0);
+    let mut bytes = Vec::new();
+    let mut chunks = 0;
     while let Some(chunk) = stream.next().await {
         bytes.extend_from_slice(&succeeds("reading on", chunk)?);
         chunks += 1;

@@ -63,7 +63,8 @@ async fn interrupted(
     mark: &impl Fn(&DesiredCluster, u64) -> Mark,
 ) -> CheckResult {
     for moment in 0..10 {
-        let (former, successor) = (mark(desired, 2 * moment + 10), mark(desired, 2 * moment + 11));
+        let former = mark(desired, 2 * moment + 10);
+        let successor = mark(desired, 2 * moment + 11);
         let cancel_after = Duration::from_millis(3 * moment);
         drop(tokio::time::timeout(cancel_after, provisioner.create(&former, desired)).await);
         let created = succeeds("create after a death", ready(provisioner, &successor, desired).await)?;

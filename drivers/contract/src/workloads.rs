@@ -91,7 +91,8 @@ impl Fixture {
 
 /// Checks one workload's lifecycle under successive owners.
 async fn one(fixture: &Fixture, number: u8, kind: WorkloadKind) -> CheckResult {
-    let (engine, wanted) = (&fixture.engine, fixture.wanted(number, kind, 1));
+    let engine = &fixture.engine;
+    let wanted = fixture.wanted(number, kind, 1);
     let look = async || succeeds("look", engine.workload(wanted.id, &wanted.name).await);
     ensure(look().await?.is_none(), "what was not made is not there")?;
     fixture.withdrawn(&fixture.mark(6), &wanted).await?;
@@ -130,7 +131,8 @@ async fn one(fixture: &Fixture, number: u8, kind: WorkloadKind) -> CheckResult {
 
 /// Checks eight concurrent applies, and interrupted calls.
 async fn race(fixture: &Fixture) -> CheckResult {
-    let (engine, wanted) = (&fixture.engine, fixture.wanted(11, WorkloadKind::Service, 1));
+    let engine = &fixture.engine;
+    let wanted = fixture.wanted(11, WorkloadKind::Service, 1);
     let marks: Vec<Mark> = (1..=8).map(|epoch| fixture.mark(epoch)).collect();
     let mut winners = Vec::new();
     for response in join_all(marks.iter().map(|mark| engine.apply(mark, &wanted))).await {
@@ -150,7 +152,8 @@ async fn race(fixture: &Fixture) -> CheckResult {
     fixture.withdrawn(&fixture.mark(9), &wanted).await?;
 
     for moment in 0..10 {
-        let (former, successor) = (fixture.mark(2 * moment + 10), fixture.mark(2 * moment + 11));
+        let former = fixture.mark(2 * moment + 10);
+        let successor = fixture.mark(2 * moment + 11);
         let cancel_after = Duration::from_micros(1500 * moment);
         drop(tokio::time::timeout(cancel_after, engine.apply(&former, &wanted)).await);
         let created = succeeds("apply after a death", fixture.applied(&successor, &wanted).await)?;
@@ -163,7 +166,8 @@ async fn race(fixture: &Fixture) -> CheckResult {
 
 /// Checks that an object with the same name but another ID or cluster is neither changed nor deleted.
 async fn foreign_objects(fixture: &Fixture) -> CheckResult {
-    let (engine, mine) = (&fixture.engine, fixture.wanted(21, WorkloadKind::Service, 1));
+    let engine = &fixture.engine;
+    let mine = fixture.wanted(21, WorkloadKind::Service, 1);
     let created = succeeds("apply", fixture.applied(&fixture.mark(1), &mine).await)?;
     let other = DesiredWorkload { id: fixture.workload(22), ..mine.clone() };
     let refused = |response: Result<Progress<ObservedWorkload>, Error>| {

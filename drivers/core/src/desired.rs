@@ -125,7 +125,8 @@ pub struct DesiredContainer {
 
 impl From<&Container> for DesiredContainer {
     fn from(container: &Container) -> Self {
-        let (id, has_existed) = (container.id, container.engine_id.is_some());
+        let id = container.id;
+        let has_existed = container.engine_id.is_some();
         Self { id, has_existed, spec: container.spec.clone(), project_id: container.project_id.clone(), ..Self::default() }
     }
 }

@@ -35,7 +35,8 @@ pub struct Trust {
 impl Trust {
     /// Returns credentials that act on behalf of the trustor.
     pub fn credentials(&self) -> Credentials {
-        let (user, scope) = (User::Id(self.trustee_user_id.clone()), Scope::Trust(self.trust_id.clone()));
+        let user = User::Id(self.trustee_user_id.clone());
+        let scope = Scope::Trust(self.trust_id.clone());
         Credentials::Password { user, password: Secret::new(&self.trustee_password), scope }
     }
 }
@@ -154,7 +155,8 @@ impl Trusts for Keystone {
             let trustee_user_id = created.map_err(|error| Error::from_openstack("failed to create the cluster's trustee user", &error))?;
             let session = |token: Secret| Session::guest(&self.settings.auth_url, token, None, Arc::clone(&self.transport));
             let roles: Vec<&str> = self.settings.roles.iter().map(String::as_str).collect();
-            let (requester, spec) = (session(Secret::new(token)), trust::Spec { trustee: &trustee_user_id, roles: &roles });
+            let requester = session(Secret::new(token));
+            let spec = trust::Spec { trustee: &trustee_user_id, roles: &roles };
             let (delegated, user) = match trustor {
                 Some(trustor) => (trust::delegate_for(&session(trustor.clone()), &requester, spec).await, "from the driver's user"),
                 None => (trust::delegate(&requester, spec).await, "with the requesting user's token"),

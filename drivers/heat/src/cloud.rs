@@ -188,7 +188,8 @@ mod tests {
 
     #[test]
     fn only_an_unsent_request_certainly_had_no_effect() {
-        let (service, reason) = ("Heat".to_owned(), "reset".to_owned());
+        let service = "Heat".to_owned();
+        let reason = "reset".to_owned();
         let lost = openstack_client::Error::Lost { service: service.clone(), reason: reason.clone() };
         assert!(transport_error(lost).outcome_unknown());
         assert!(!transport_error(openstack_client::Error::Unreachable { service, reason }).outcome_unknown());

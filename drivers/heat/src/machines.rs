@@ -37,11 +37,9 @@ pub(super) fn text<'r>(row: &'r Value, key: &str) -> Option<&'r str> {
 /// Returns a group's nodes. A group that the cluster no longer has yields none, because the next update removes it.
 pub(super) fn nodes(desired: &DesiredCluster, stack: &Stack, server_group: ServerGroup, broken: &BTreeSet<String>) -> Vec<ObservedNode> {
     let Some(group) = server_group.group(desired) else { return Vec::new() };
-    let (addresses, own, common) = (
-        stack.by_number(&server_group.key("addresses")),
-        stack.map(&server_group.key("images")),
-        stack.parameter(&server_group.key("image")),
-    );
+    let addresses = stack.by_number(&server_group.key("addresses"));
+    let own = stack.map(&server_group.key("images"));
+    let common = stack.parameter(&server_group.key("image"));
     let node = |(number, id): (u64, String)| ObservedNode {
         name: server_group.machine(number),
         address: addresses.get(&number).filter(|address| address.parse::<IpAddr>().is_ok()).cloned(),
@@ -79,7 +77,8 @@ pub(super) fn restore_default_image(desired: &DesiredCluster, stack: &Stack, ser
 
 /// The parameters that remove `nodes`. A group shrinks no further than to its requested size; Heat replaces the rest in the same update.
 pub(super) fn removal(desired: &DesiredCluster, stack: &Stack, nodes: &[String]) -> Map<String, Value> {
-    let (mut changes, mut removed) = (Map::new(), Vec::new());
+    let mut changes = Map::new();
+    let mut removed = Vec::new();
     for server_group in ServerGroup::all(stack).into_iter().filter(|server_group| *server_group != ServerGroup::Masters) {
         let existing = server_group.ids(stack);
         // The autoscaler names a node that has no server by its index.
@@ -122,7 +121,8 @@ pub(super) fn replacement(desired: &DesiredCluster, stack: &Stack, node: &str) -
             Err(Error::Refused("cannot replace a master: that needs at least three masters that have booted with kubeadm".to_owned()))
         }
         Some((masters @ ServerGroup::Masters, index)) => {
-            let (mut generations, mut images) = (stack.map(GENERATIONS), stack.map(&masters.key("images")));
+            let mut generations = stack.map(GENERATIONS);
+            let mut images = stack.map(&masters.key("images"));
             let generation = generations.get(&index).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
             generations.insert(index.clone(), generation.saturating_add(1).to_string());
             // The master may have failed because of an upgrade's image.
@@ -163,7 +163,8 @@ pub(super) fn remove_failed_surplus(
         parameters.get(REMOVED).and_then(|ids| serde_json::from_value(ids.clone()).ok()).unwrap_or_default();
     let kept = ServerGroup::all(stack).into_iter().filter(|group| *group != ServerGroup::Masters && group.record(desired).is_some());
     for server_group in kept {
-        let (existing, failed) = (server_group.ids(stack), failed_surplus(desired, stack, server_group, |id| broken.contains(id)));
+        let existing = server_group.ids(stack);
+        let failed = failed_surplus(desired, stack, server_group, |id| broken.contains(id));
         // A node that has failed before it had a server is only counted.
         let count = existing.len().saturating_sub(failed.len()).max(server_group.size(desired));
         if u64::try_from(count).is_ok_and(|count| count < stack.number(&server_group.count())) {

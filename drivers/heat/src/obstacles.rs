@@ -25,7 +25,8 @@ use super::{
 /// Returns the obstacles of a stack that has no action in progress.
 pub(super) async fn find(cloud: &Cloud, desired: &DesiredCluster, stack: &Stack) -> Result<Vec<Obstacle>, Error> {
     let servers = cloud.servers(desired.id, servers::ids(stack)).await?;
-    let (mut images, mut flavors) = (BTreeMap::new(), BTreeMap::new());
+    let mut images = BTreeMap::new();
+    let mut flavors = BTreeMap::new();
     let mut obstacles = Vec::new();
     for server_group in ServerGroup::all(stack) {
         let Some(group) = server_group.record(desired) else { continue };
@@ -116,7 +117,9 @@ fn of_servers(desired: &DesiredCluster, stack: &Stack, servers: &Servers) -> Vec
                 (false, false) => Reach::AllNodes,
             };
             let replace = (!master || stack.masters_can_rejoin()).then(|| {
-                let (cluster, name, size) = (desired.id, &group.name, group.node_count);
+                let cluster = desired.id;
+                let name = &group.name;
+                let size = group.node_count;
                 format!("replace it with `openstack coe cluster resize {cluster} {size} --nodegroup {name} --nodes-to-remove {id}`")
             });
             let remedies: Vec<String> = server.map(remedy).into_iter().chain(replace).collect();
@@ -153,7 +156,8 @@ mod tests {
     use super::*;
 
     fn stack(mut parameters: Value) -> Stack {
-        (parameters["layout"], parameters["minion_image"]) = (json!("nested"), json!("ubuntu"));
+        parameters["layout"] = json!("nested");
+        parameters["minion_image"] = json!("ubuntu");
         let outputs = [("master_ids", "m"), ("minion_ids", "w")].map(|(key, id)| json!({"output_key": key, "output_value": {"0": id}}));
         let stack = json!({"id": "1", "stack_name": "n", "stack_status": "UPDATE_COMPLETE", "parameters": parameters, "outputs": outputs});
         serde_json::from_value(stack).unwrap()
@@ -174,7 +178,8 @@ mod tests {
         let groups =
             [DEFAULT_MASTER, DEFAULT_WORKER].map(|name| NodeGroup { name: name.to_owned(), node_count: 1, ..NodeGroup::default() });
         let desired = DesiredCluster { groups: groups.into(), ..DesiredCluster::default() };
-        let (active, current) = (Some("ACTIVE"), json!({SERIAL: "7"}));
+        let active = Some("ACTIVE");
+        let current = json!({SERIAL: "7"});
         assert_eq!(of_servers(&desired, &stack(current.clone()), &servers(active, Some("SHUTOFF"))), []);
         for (parameters, master, worker, reach, remedy) in [
             (&current, Some("ERROR"), active, Reach::Masters, "`openstack server reboot --hard m`"),

@@ -80,7 +80,8 @@ fn first(desired: &DesiredCluster, server_group: ServerGroup, group: Option<&Nod
 
 /// Returns the update request that adds, resizes and removes groups to match the cluster.
 pub(super) fn group_changes(desired: &DesiredCluster, stack: &Stack) -> Result<Map<String, Value>, Error> {
-    let (existing, groups) = (ServerGroup::all(stack), groups(desired));
+    let existing = ServerGroup::all(stack);
+    let groups = groups(desired);
     let mut wanted = Map::new();
     for (server_group, group) in &groups {
         let changed = missing(stack, present(desired, *server_group, *group)?);
@@ -124,7 +125,8 @@ fn all(desired: &DesiredCluster, secured: Map<String, Value>) -> Result<Map<Stri
         all.extend(present(desired, server_group, group)?);
         all.extend(first(desired, server_group, group)?);
     }
-    let (spec, template) = (&desired.spec, &desired.template);
+    let spec = &desired.spec;
+    let template = &desired.template;
     // A node times out before the stack does, so that the reason names the node.
     let boot_timeout = (minutes(desired) * 60).saturating_sub(30).min(MAX_BOOT_TIMEOUT_S);
     all.extend([

@@ -69,7 +69,8 @@ impl Project {
         if !left("OS::Neutron::Port").is_empty() || !left("OS::Octavia::LoadBalancer").is_empty() {
             return Ok(None);
         }
-        let (session, mut ports) = (&self.cloud.session, Vec::new());
+        let session = &self.cloud.session;
+        let mut ports = Vec::new();
         for network in left("OS::Neutron::Net") {
             ports.extend(if_reachable(neutron::ports_of_network(session, &network).await)?.unwrap_or_default());
         }

@@ -292,7 +292,8 @@ impl Project {
             ServerGroup::all(&stack).into_iter().flat_map(|server_group| nodes(desired, &stack, server_group, &broken)).collect();
         // The engines of the other COEs notice a deleted server themselves, but not before a failed removal is recorded.
         if stack.status == "UPDATE_FAILED" || ["swarm", "mesos"].contains(&desired.coe.as_str()) {
-            let (servers, removed) = (self.cloud.servers(desired.id, servers::ids(&stack)).await?, stack.list(REMOVED));
+            let servers = self.cloud.servers(desired.id, servers::ids(&stack)).await?;
+            let removed = stack.list(REMOVED);
             nodes.retain(|node| !(servers.is_missing(&node.external_id) && removed.contains(&node.external_id)));
             nodes.iter_mut().for_each(|node| node.ready &= !servers.is_missing(&node.external_id));
         }

@@ -76,7 +76,8 @@ fn is_changed(stack: &Stack, parameters: &Map<String, Value>, index: &str) -> bo
     let after = |name: &str| -> BTreeMap<String, String> {
         parameters.get(name).map_or_else(|| stack.map(name), |map| serde_json::from_value(map.clone()).unwrap_or_default())
     };
-    let (images, image) = (ServerGroup::Masters.key("images"), ServerGroup::Masters.key("image"));
+    let images = ServerGroup::Masters.key("images");
+    let image = ServerGroup::Masters.key("image");
     let default_image = parameters.get(&image).and_then(Value::as_str).map(str::to_owned).or_else(|| stack.parameter(&image));
     after(&images).remove(index).or(default_image) != stack.map(&images).remove(index).or_else(|| stack.parameter(&image))
         || after(GENERATIONS).get(index) != stack.map(GENERATIONS).get(index)

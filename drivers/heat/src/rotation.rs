@@ -54,6 +54,7 @@ impl Rotation {
 
 /// Returns the parameters of the last phase, which also give the new CA to future nodes.
 fn new_only(new: &CertificateAuthority) -> Result<Value, Error> {
-    let (certificate, key) = (new.certificate_pem(), new.key());
+    let certificate = new.certificate_pem();
+    let key = new.key();
     Ok(json!({ PHASE: NEW, "authority": rotation::new_only(new)?, "ca_certificate": certificate, "ca_key": key.pem() }))
 }

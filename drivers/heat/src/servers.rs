@@ -56,10 +56,12 @@ fn leaving(stack: &Stack, parameters: &Map<String, Value>, servers: &Servers) ->
     let list = |name: &str| -> BTreeSet<&str> {
         parameters.get(name).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect()
     };
-    let (generations, retried) = (stack.map(GENERATIONS), protection::retried(stack));
+    let generations = stack.map(GENERATIONS);
+    let retried = protection::retried(stack);
     let mut leaving = Vec::new();
     for server_group in ServerGroup::all(stack) {
-        let (removed, indexes) = (list(REMOVED), list(&server_group.key("indexes_to_remove")));
+        let removed = list(REMOVED);
+        let indexes = list(&server_group.key("indexes_to_remove"));
         for (index, id) in server_group.ids(stack) {
             let index = index.to_string();
             let leaves = if server_group == ServerGroup::Masters {

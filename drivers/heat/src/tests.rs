@@ -264,7 +264,8 @@ fn old_stack_gets_the_current_template_when_needed() {
     let kept = change(json!({"number_of_minions": 1}));
     assert_eq!(kept.keys().collect::<Vec<_>>(), ["parameters"]);
     let new = change(json!({"trust_id": "t2"}));
-    let (template, files) = (parsed(&new["template"]), keys(&new["files"]));
+    let template = parsed(&new["template"]);
+    let files = keys(&new["files"]);
     assert!(template["parameters"].get("trust_id").is_some() && files.contains("node.yaml"));
     assert!(template["resources"].get("minions_17").is_some(), "it has as many groups as before");
 }
@@ -350,7 +351,8 @@ fn engine_without_tls_is_reachable_only_by_members() {
         let key = body["parameters"].get("ca_key").is_some();
         (body["parameters"]["api_cidr"].as_str().unwrap().to_owned(), key)
     };
-    let (members, all) = (("10.9.0.0/24".to_owned(), false), ("0.0.0.0/0".to_owned(), true));
+    let members = ("10.9.0.0/24".to_owned(), false);
+    let all = ("0.0.0.0/0".to_owned(), true);
     assert_eq!([cidr("swarm", true), cidr("mesos", false)], [members.clone(), members]);
     assert_eq!([cidr("swarm", false), cidr("kubernetes", false)], [all.clone(), all]);
     let body = creation(&desired("swarm")).unwrap();
@@ -430,7 +432,8 @@ fn before_upgrade() -> (DesiredCluster, TemplateSpec) {
 
 #[test]
 fn an_upgrade_adds_a_worker_before_it_removes_one_and_rebuilds_none() {
-    let ((desired, to), batch) = (before_upgrade(), ["a".to_owned()]);
+    let (desired, to) = before_upgrade();
+    let batch = ["a".to_owned()];
     let pins = json!({"0": "old", "1": "old"});
     let surge = upgrade::surge(&desired, &nested("CREATE_COMPLETE", &["a", "b"], &json!({})), &to, &batch).unwrap();
     assert_eq!(Value::Object(surge), json!({"number_of_minions": 3, "minion_image": "new", "minion_images": pins}));
@@ -456,7 +459,8 @@ fn a_failed_upgrade_leaves_neither_its_image_nor_its_node_to_later_updates() {
 #[test]
 fn a_master_is_replaced_only_if_the_others_keep_a_quorum() {
     let (desired, to) = before_upgrade();
-    let (one, three) = (nested("CREATE_COMPLETE", &[], &json!({})), nested("CREATE_COMPLETE", &[], &json!({"number_of_masters": "3"})));
+    let one = nested("CREATE_COMPLETE", &[], &json!({}));
+    let three = nested("CREATE_COMPLETE", &[], &json!({"number_of_masters": "3"}));
     assert!(machines::replacement(&desired, &one, "m").is_err());
     assert!(upgrade::surge(&desired, &one, &to, &["m".to_owned()]).is_err(), "the refusal comes before the drain");
     assert_eq!(machines::replacement(&desired, &three, "m").unwrap()["master_generations"], json!({"0": "1"}));

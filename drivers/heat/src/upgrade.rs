@@ -81,7 +81,8 @@ pub(super) fn images(desired: &DesiredCluster, stack: &Stack, to: &TemplateSpec,
             wanted.extend(default_image(stack, server_group, &to.image_id));
             continue;
         }
-        let (mut own, existing) = (stack.map(&server_group.key("images")), server_group.ids(stack));
+        let mut own = stack.map(&server_group.key("images"));
+        let existing = server_group.ids(stack);
         own.extend(outdated.keys().map(|index| (index.to_string(), to.image_id.clone())));
         // Entries of removed nodes would accumulate. A failed stack may not list all nodes.
         own.retain(|index, _| stack.phase() != Some(Phase::Ready) || index.parse::<u64>().is_ok_and(|index| existing.contains_key(&index)));

@@ -117,7 +117,8 @@ impl Project {
                     let mut marks: BTreeMap<String, String> =
                         mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
                     marks.insert(mark::CONTAINER.to_owned(), container.id.to_string());
-                    let (size, volume_type) = (spec.size.unwrap_or_default().into(), spec.volume_type.as_deref());
+                    let size = spec.size.unwrap_or_default().into();
+                    let volume_type = spec.volume_type.as_deref();
                     let spec = Spec { name: &name, size, volume_type, zone, marks: &marks };
                     cinder::create(&self.cloud.session, spec).await.map_err(volume_error)?
                 }

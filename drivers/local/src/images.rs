@@ -41,7 +41,8 @@ impl Pulls {
 
     /// Returns an image's layout, or `None` while it is being pulled.
     pub(super) async fn layout(&self, client: &Client, image: &str) -> Result<Option<Layout>, Error> {
-        let (docker, reference) = (client.docker()?, spec::image(image)?);
+        let docker = client.docker()?;
+        let reference = spec::image(image)?;
         match docker.inspect_image(&reference, None::<InspectImageOptions>).await.map_err(CallError::from) {
             Ok(reported) => {
                 self.lock().remove(image);

@@ -70,7 +70,9 @@ async fn master_script(desired: &DesiredCluster, layout: Layout) -> Result<Strin
     let authority = desired.authorities.open(Purpose::Cluster).await?;
     let token = Secret::password().map_err(|error| Error::Broken(error.to_string()))?;
     let generate = || PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()));
-    let (accounts, etcd, front_proxy) = (generate()?, generate()?, generate()?);
+    let accounts = generate()?;
+    let etcd = generate()?;
+    let front_proxy = generate()?;
     let key = authority.key();
     let mut files = vec![("ca.crt", authority.certificate_pem()), ("ca.key", key.pem()), ("accounts.key", accounts.pem())];
     if layout == Layout::Kind {
@@ -81,7 +83,8 @@ async fn master_script(desired: &DesiredCluster, layout: Layout) -> Result<Strin
 
 /// Assembles a boot script from a role's parts, the settings and the files.
 fn boot_script(desired: &DesiredCluster, (group, layout): (Group, Layout), token: &str, files: &[(&str, &str)]) -> String {
-    let (cluster, master) = (desired.id, Group::Master.machine(desired.id, 0));
+    let cluster = desired.id;
+    let master = Group::Master.machine(desired.id, 0);
     let mut others = UNUSED_SETTINGS.map(|name| format!("{name}=\n")).concat();
     let functions = match (layout, group) {
         (Layout::HostPrograms, Group::Master) => boot::KUBERNETES.master.concat() + boot::CONTAINER,
@@ -152,7 +155,8 @@ fn master(machines: &[Machine]) -> Option<&Machine> {
 /// Calls a function of a node's script, and returns its reply if there is one yet. `metadata` goes into the environment, because Docker's
 /// events expose arguments.
 async fn call_script(client: &Client, machine: &Machine, call: &[&str], metadata: &str) -> Result<Option<String>, Error> {
-    let (docker, metadata) = (client.docker()?, format!("TOLD={metadata}"));
+    let docker = client.docker()?;
+    let metadata = format!("TOLD={metadata}");
     let cmd = Some([&["bash", SCRIPT], call].concat());
     let options = CreateExecOptions { cmd, env: Some(vec![&metadata]), attach_stdout: Some(true), ..CreateExecOptions::default() };
     let id = match docker.create_exec(&machine.id, options).await.map_err(CallError::from) {

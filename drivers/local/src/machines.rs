@@ -165,7 +165,8 @@ pub(super) async fn make(
     let mut labels: std::collections::HashMap<String, String> =
         mark.labels().into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
     labels.insert(MACHINE.to_owned(), format!("{}/{number}", group.noun()));
-    let (script, is_kind) = (boot.map(|(_, script)| script), boot.is_some_and(|(layout, _)| layout == Layout::Kind));
+    let script = boot.map(|(_, script)| script);
+    let is_kind = boot.is_some_and(|(layout, _)| layout == Layout::Kind);
     let entrypoint = match is_kind {
         true => format!("{BOOT}; bash /run/boot prepare_init; exec {}", KIND_ENTRYPOINT.join(" ")),
         false => format!("{BOOT}; bash /run/boot; exec sleep infinity"),

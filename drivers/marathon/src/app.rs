@@ -198,7 +198,8 @@ mod tests {
     #[test]
     fn running_exited_and_never_started_apps_are_distinguished() {
         use ContainerStatus::{Error, Running, Stopped};
-        let (old, new) = (Some("2026-01-01T00:00:00.001Z"), Some("2026-01-01T00:00:00.002Z"));
+        let old = Some("2026-01-01T00:00:00.001Z");
+        let new = Some("2026-01-01T00:00:00.002Z");
         for (instances, running, locked, failure, status, exit) in [
             (0, 0, false, None, Stopped, None),
             (0, 0, true, new, Stopped, None),

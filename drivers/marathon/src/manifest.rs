@@ -98,7 +98,8 @@ fn probe(object: &Object<'_>) -> Result<Option<Value>, Error> {
         return Ok(None);
     }
     object.only(&["httpGet", "tcpSocket", "initialDelaySeconds", "periodSeconds", "timeoutSeconds", "failureThreshold"])?;
-    let (http, tcp) = (object.object("httpGet")?, object.object("tcpSocket")?);
+    let http = object.object("httpGet")?;
+    let tcp = object.object("tcpSocket")?;
     http.only(&["path", "port", "scheme"])?;
     tcp.only(&["port"])?;
     let protocol = match (http.fields, tcp.fields, http.text("scheme")?.unwrap_or("HTTP")) {
@@ -148,7 +149,8 @@ fn port(object: &Object<'_>) -> Result<Value, Error> {
 /// Returns CPUs and MiB of memory. Limits win over requests, because Mesos grants no more than is requested.
 fn resources(object: &Object<'_>) -> Result<(f64, u64), Error> {
     object.only(&["limits", "requests"])?;
-    let (limits, requests) = (object.object("limits")?, object.object("requests")?);
+    let limits = object.object("limits")?;
+    let requests = object.object("requests")?;
     for object in [&limits, &requests] {
         object.only(&["cpu", "memory"])?;
     }

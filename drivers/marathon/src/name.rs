@@ -85,7 +85,8 @@ mod tests {
     fn app_ids_identify_their_workload() {
         for kind in WorkloadKind::ALL {
             let name = WorkloadName { kind, namespace: "default".to_owned(), name: "web.v1-2".to_owned() };
-            let (record, work) = (record(ClusterId::default(), &name), work(ClusterId::default(), &name));
+            let record = record(ClusterId::default(), &name);
+            let work = work(ClusterId::default(), &name);
             assert_eq!((of_record(&record), of_work(&record)), (Some(name.clone()), None));
             assert_eq!((of_record(&work), of_work(&work)), (None, Some(name)));
         }

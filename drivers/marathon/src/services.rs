@@ -192,7 +192,8 @@ mod tests {
     fn selected_apps_gain_and_lose_service_ports() {
         let web = service(json!({"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "http"}, {"port": 443}]})).unwrap();
         let own = json!({"containerPort": 8080, "name": "http", "servicePort": 10001});
-        let (record, app) = (App::default(), pod(json!([own])));
+        let record = App::default();
+        let app = pod(json!([own]));
         let services = |service: &Service| BTreeMap::from([("web".to_owned(), (&record, service.clone()))]);
         let change = missing(&app, &services(&web)).unwrap();
         let mappings = ports(&change["container"]);

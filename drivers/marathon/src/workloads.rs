@@ -198,7 +198,8 @@ pub(super) async fn withdraw(
     id: WorkloadId,
     name: &WorkloadName,
 ) -> Result<Progress<()>, Error> {
-    let (record, work) = (name::record(cluster, name), name::work(cluster, name));
+    let record = name::record(cluster, name);
+    let work = name::work(cluster, name);
     let Some(app) = apps::find(client, &record).await? else {
         let deployments = apps::deployments(client, |app| app == record || app == work).await?;
         return Ok(if deployments.is_empty() { Progress::Done(()) } else { working() });

@@ -92,7 +92,8 @@ impl Step<'_> {
         let present = listener["allowed_cidrs"].as_array().into_iter().flatten().filter_map(|range| range.as_str());
         let present = BTreeSet::from_iter(present.map(normalized));
         // An empty list admits everyone.
-        let (mut wanted, members) = (present.clone(), normalized(&self.settings.cloud.api_cidr));
+        let mut wanted = present.clone();
+        let members = normalized(&self.settings.cloud.api_cidr);
         if let Some(change) = &config.range_change {
             // The nodes reach the API through the load balancer too.
             let subnet = Collection::SUBNETS.show(&self.session, subnet, "").await?.unwrap_or_default();

@@ -83,7 +83,8 @@ impl Exemption {
     }
 
     async fn apply_to(&self, api: &Api<'_>, kind: &str) -> Result<(), Error> {
-        let (path, mut room) = (format!("/apis/admissionregistration.k8s.io/v1/{kind}webhookconfigurations"), MAX_CHANGES);
+        let path = format!("/apis/admissionregistration.k8s.io/v1/{kind}webhookconfigurations");
+        let mut room = MAX_CHANGES;
         let change = |configuration: &Value| {
             let needed = list(configuration, "/webhooks").iter().filter_map(|webhook| self.patch(webhook));
             let patches = Vec::from_iter(needed.take(room));

@@ -37,7 +37,8 @@ impl<'a> Api<'a> {
     pub(super) async fn new(settings: &Settings, desired: &'a DesiredCluster, state: &State) -> Result<Self, Error> {
         let provisioned = super::require(describe::provisioned(desired, state))?;
         addresses::check("cluster", &provisioned, &settings.cloud.api_cidr)?;
-        let (address, store) = (super::require(provisioned.api_address)?, desired.ledger.store()?);
+        let address = super::require(provisioned.api_address)?;
+        let store = desired.ledger.store()?;
         let access = desired.authorities.clone().renewing(true).access(store.wall_ms(), LIFETIME).await?;
         Ok(Self { desired, client: Client::new(&address, access)?.through(store.tunnel(desired.id).await?) })
     }
@@ -72,7 +73,8 @@ impl<'a> Api<'a> {
 
     /// Masters derive the certificate of etcd's CA from its key and this name (`derive_ca` in `boot/kubeadm-master.sh`).
     async fn etcd_access(&self) -> Result<Access, Error> {
-        let (keys, now_ms) = (script::keys(self.desired).await?, self.desired.ledger.store()?.wall_ms());
+        let keys = script::keys(self.desired).await?;
+        let now_ms = self.desired.ledger.store()?.wall_ms();
         let failed = |error: certificates::Error| Error::Refused(format!("cannot sign a certificate for etcd: {error}"));
         let key = keys.get(ETCD_KEY).map_or("", String::as_str);
         let authority = match keys.get(ETCD_CERTIFICATE) {
@@ -88,7 +90,8 @@ impl<'a> Api<'a> {
 
     /// Starts a snapshot on the first of `masters` that responds.
     pub(super) async fn snapshot(&self, masters: &[String]) -> Result<Messages, Error> {
-        let (access, mut started) = (self.etcd_access().await?, Err(Error::Refused("no master of the cluster has booted".to_owned())));
+        let access = self.etcd_access().await?;
+        let mut started = Err(Error::Refused("no master of the cluster has booted".to_owned()));
         for master in masters {
             started = Etcd { api: &self.client, master, access: &access }.snapshot().await;
             if started.is_ok() {

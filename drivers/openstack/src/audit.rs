@@ -50,7 +50,8 @@ impl Step<'_> {
         if last.epoch == self.epoch && !(repeats && last.open_from.is_some()) {
             return Ok(());
         }
-        let (first, mut audit) = (self.first_unknown_serial(), Audit { epoch: self.epoch, ..Audit::default() });
+        let first = self.first_unknown_serial();
+        let mut audit = Audit { epoch: self.epoch, ..Audit::default() };
         if self.state.config.is_some() {
             let found = Reconciler::new(&self.session, &self.cluster).strays(&self.state.ledger, first).await;
             let found = found.map_err(failed("the cluster's resources"))?;

@@ -30,7 +30,8 @@ pub struct OpenStackCapabilities;
 
 /// Runs the checks of a new cluster that need no cloud.
 pub(super) fn check(desired: &DesiredCluster, masters: u32) -> Result<(), Error> {
-    let (labels, refused) = (&desired.spec.labels, |message: &str| Err(Error::Refused(message.to_owned())));
+    let labels = &desired.spec.labels;
+    let refused = |message: &str| Err(Error::Refused(message.to_owned()));
     if desired.template.tls_disabled {
         return refused("the COE kubernetes requires TLS; use a template without tls_disabled");
     }

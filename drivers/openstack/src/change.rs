@@ -116,10 +116,11 @@ fn has_other_image(desired: &DesiredCluster, group: &NodeGroup, slot: &Slot) -> 
 pub(super) fn divergence(desired: &DesiredCluster, state: &State) -> Option<String> {
     let kubelets = kubelet_tls::level(desired).unwrap_or(Level::Any);
     desired.groups.iter().find_map(|group| {
-        let (nodes, wanted) =
-            (|| state.slots.values().map(Slot::serving).filter(|slot| slot.machine.group == group.name), of(desired, group));
+        let nodes = || state.slots.values().map(Slot::serving).filter(|slot| slot.machine.group == group.name);
+        let wanted = of(desired, group);
         let count = nodes().filter(|slot| slot.is_master() || !slot.has_failed()).count();
-        let (zones, encrypts) = (zones::of(desired, group).unwrap_or_default(), control_plane::should_encrypt(desired));
+        let zones = zones::of(desired, group).unwrap_or_default();
+        let encrypts = control_plane::should_encrypt(desired);
         let difference = if nodes().any(|slot| has_other_image(desired, group, slot)) {
             "nodes with the image of an unfinished upgrade; finish or undo it".to_owned()
         } else if nodes().any(|slot| slot.machine.definition.as_ref().is_some_and(|own| *own != wanted)) {
@@ -167,13 +168,16 @@ pub(super) fn outdated(before: &DesiredCluster, after: &DesiredCluster, state: &
         Err(_) if only_moves || (state.masters().count() == 2 && before.groups.iter().zip(&after.groups).all(is_same)) => false,
         Err(refusal) => return Err(refusal),
     };
-    let (old_labels, new_labels) = (&before.spec.labels, &after.spec.labels);
+    let old_labels = &before.spec.labels;
+    let new_labels = &after.spec.labels;
     let changes_addons = changed(old_labels, new_labels).any(|label| addons::honours(label.name));
     let mut nodes: Vec<&Slot> = Vec::new();
     for (old, new) in before.groups.iter().zip(&after.groups).filter(|(_, new)| !new.leaves()) {
-        let (stored, wanted) = (of(before, old), of(after, new));
+        let stored = of(before, old);
+        let wanted = of(after, new);
         let own = state.slots.values().filter(|slot| slot.machine.group == new.name);
-        let (zones, working) = (zones::of(after, new)?, Vec::from_iter(own.clone().filter(|slot| slot.is_master() || !slot.has_failed())));
+        let zones = zones::of(after, new)?;
+        let working = Vec::from_iter(own.clone().filter(|slot| slot.is_master() || !slot.has_failed()));
         let has_new_zones = zones::of(before, old).ok().as_ref() != Some(&zones);
         // One whose zone the cloud has chosen does not keep the workers from spreading.
         let is_meant = |slot: &Slot| slot.machine.zone().or(labels::CONTROL_PLANE_AVAILABILITY_ZONES.given(new_labels)).is_some();

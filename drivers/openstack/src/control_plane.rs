@@ -49,7 +49,8 @@ impl ControlPlane {
         if SECRETS_ENCRYPTION.is_dormant(&desired.spec) {
             return Ok(None);
         }
-        let (labels, is_own) = (&desired.spec.labels, names_own_provider(desired));
+        let labels = &desired.spec.labels;
+        let is_own = names_own_provider(desired);
         if is_own && SECRETS_ENCRYPTION.boolean(labels)?.is_some() {
             return Err(SECRETS_ENCRYPTION.invalid(format_args!("empty while kubeapi_options has --{PROVIDER_FLAG}")).into());
         }

@@ -18,7 +18,8 @@ pub(super) fn of(desired: &DesiredCluster, group: &NodeGroup) -> String {
 }
 
 pub(super) fn with_flavor(desired: &DesiredCluster, group: &NodeGroup, flavor: &str) -> String {
-    let (own, is_master) = (resolve::labels_of(desired, group), group.name == DEFAULT_MASTER);
+    let own = resolve::labels_of(desired, group);
+    let is_master = group.name == DEFAULT_MASTER;
     let of_cluster =
         defining(desired, &desired.spec.labels, |change| change == Change::AllNodes || (is_master && change == Change::Masters));
     let settings =

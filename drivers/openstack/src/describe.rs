@@ -13,8 +13,11 @@ pub(super) fn provisioned(desired: &DesiredCluster, state: &State) -> Option<Pro
     if let Some(Stack { api_address, master_addresses, node_addresses, .. }) =
         state.head.origin.as_ref().and_then(|origin| origin.stack.clone())
     {
-        let (api_address, group_backend_ids) = (Some(api_address), Default::default());
-        let (phase, network, epoch) = (Phase::Ready, None, None);
+        let api_address = Some(api_address);
+        let group_backend_ids = Default::default();
+        let phase = Phase::Ready;
+        let network = None;
+        let epoch = None;
         return Some(Provisioned { backend_id, group_backend_ids, phase, api_address, network, master_addresses, node_addresses, epoch });
     }
     state.ledger.entries().find(|entry| entry.state != EntryState::Abandoned)?;

@@ -28,8 +28,10 @@ pub(super) struct DualStack {
 
 /// Fails if the cluster's labels contradict each other or its fields.
 pub(super) fn check(desired: &DesiredCluster, options: &Options) -> Result<(), Error> {
-    let (spec, labels) = (&desired.spec, &labels::active(&desired.spec, &desired.spec.labels));
-    let (of_subnet, has_pool) = ([FIXED_SUBNET_IPV6_CIDR, FIXED_SUBNET_IPV6_POOL], FIXED_SUBNET_IPV6_POOL.given(labels).is_some());
+    let spec = &desired.spec;
+    let labels = &labels::active(&desired.spec, &desired.spec.labels);
+    let of_subnet = [FIXED_SUBNET_IPV6_CIDR, FIXED_SUBNET_IPV6_POOL];
+    let has_pool = FIXED_SUBNET_IPV6_POOL.given(labels).is_some();
     if !DUAL_STACK.is_on(labels) {
         return require(labels, &[of_subnet, [POD_IPV6_CIDR, SERVICE_IPV6_CIDR]].concat(), (true, "dual_stack=true"));
     }
@@ -61,7 +63,8 @@ pub(super) async fn resolve(session: &Session, desired: &DesiredCluster, network
             (Ipv6Subnet::Existing(id(subnet)), subnet["enable_dhcp"] == false)
         }
     };
-    let (pods, services) = (POD_IPV6_CIDR.ipv6_cidr(labels)?.to_string(), SERVICE_IPV6_CIDR.ipv6_cidr(labels)?.to_string());
+    let pods = POD_IPV6_CIDR.ipv6_cidr(labels)?.to_string();
+    let services = SERVICE_IPV6_CIDR.ipv6_cidr(labels)?.to_string();
     Ok(Some(DualStack { subnet, pods, services, lacks_dhcp }))
 }
 

@@ -94,7 +94,8 @@ impl Step<'_> {
     pub(super) async fn replace_workers(&mut self, selects: impl Fn(&Slot) -> bool) -> Result<(), Error> {
         let leaving =
             BTreeSet::from_iter(self.state.slots.values().filter(|slot| !slot.is_master() && selects(slot)).map(|slot| slot.id.clone()));
-        let (desired, leaves) = (self.desired, |slot: &Slot| leaving.contains(&slot.id));
+        let desired = self.desired;
+        let leaves = |slot: &Slot| leaving.contains(&slot.id);
         for group in &desired.groups {
             let missing =
                 slots::size(group).saturating_sub(self.state.of_group(&slots::prefix(group)).filter(|slot| !leaves(slot)).count());
@@ -105,17 +106,19 @@ impl Step<'_> {
     }
 
     async fn record_shapes(&mut self) -> Result<(), Error> {
-        let (desired, mut known) = (self.desired, std::mem::take(&mut self.state.head.shapes));
+        let desired = self.desired;
+        let mut known = std::mem::take(&mut self.state.head.shapes);
         for group in desired.groups.iter().filter(|group| slots::prefix(group) != MASTERS && !group.leaves()) {
-            let (prefix, image) = (slots::prefix(group), resolve::image_of(desired, group));
+            let prefix = slots::prefix(group);
+            let image = resolve::image_of(desired, group);
             let shape_of = |Machine { node, definition, is_spread, .. }: &Machine| Shape {
                 flavor: node.flavor.clone(),
                 zone: node.zone.clone().filter(|_| !is_spread),
                 resources: BTreeMap::new(),
                 definition: definition.clone(),
             };
-            let (definition, newest) =
-                (Some(definition::of(desired, group)), self.state.of_group(&prefix).last().map(|slot| shape_of(&slot.machine)));
+            let definition = Some(definition::of(desired, group));
+            let newest = self.state.of_group(&prefix).last().map(|slot| shape_of(&slot.machine));
             let shape = match known.remove(&prefix).into_iter().chain(newest).find(|shape| shape.definition == definition) {
                 Some(shape) => shape,
                 None => match resolve::machine(&self.session, self.state.require_config()?, desired, group, image).await {
@@ -151,7 +154,8 @@ impl Step<'_> {
             true => self.define_master(None, None).await?,
             false => resolve::machine(&self.session, self.state.require_config()?, self.desired, group, image).await?,
         };
-        let (cluster, prefix) = (format!("jeroboam-{}", self.desired.id), slots::prefix(group));
+        let cluster = format!("jeroboam-{}", self.desired.id);
+        let prefix = slots::prefix(group);
         let mut spread = Spread::new(&zones::of(self.desired, group)?, self.state.of_group(&prefix).map(|slot| &slot.machine));
         self.state.of_group(&prefix).filter(|slot| leaves(slot)).for_each(|slot| spread.vacate(&slot.machine));
         if avoids_zones {

@@ -29,7 +29,8 @@ pub(super) fn servers(
     snapshot: Option<&Snapshot>,
     state: &State,
 ) -> Result<Vec<ServerChange>, Error> {
-    let (kind, known) = (operation.kind(), snapshot.map(KnownNodes::in_snapshot).transpose()?);
+    let kind = operation.kind();
+    let known = snapshot.map(KnownNodes::in_snapshot).transpose()?;
     let named = Vec::from_iter(operation.roll.iter().flat_map(|roll| roll.resume()).map(|node| node.external_id));
     let leaves = |slot: &Slot| match &known {
         Some(known) => slot.is_master() || known.lacks(slot),
@@ -64,7 +65,8 @@ fn of_group(
     (missing, batch): (usize, usize),
     avoids_zones: bool,
 ) -> Result<Vec<ServerChange>, Error> {
-    let (prefix, mut machine) = (slots::prefix(group), resolve::draft(&[], desired, group, "")?);
+    let prefix = slots::prefix(group);
+    let mut machine = resolve::draft(&[], desired, group, "")?;
     let counts = |slot: &&Slot| slot.is_master() || !slot.has_failed();
     let mut spread = Spread::new(&zones::of(desired, group)?, state.of_group(&prefix).filter(counts).map(|slot| &slot.machine));
     let node = &mut machine.node;

@@ -46,7 +46,8 @@ pub(super) async fn condition(epoch: Option<u64>, desired: &DesiredCluster) -> R
     let is_suspect = epoch.is_some_and(|epoch| head.is_suspect(desired, epoch)) && adopted::permits(desired, Need::Workers);
     let hold = head.hold(desired).or_else(|| is_suspect.then(|| "they have not been compared with the cloud since a restore".to_owned()));
     let authority = expiry(desired.authorities.signer_certificate(), store.wall_ms()).map(|end| format!("the CA {end}; rotate it"));
-    let (is_held, is_due) = (hold.is_some(), is_suspect || head.upkeep.is_some_and(|upkeep| upkeep.due_ms <= store.now_ms()));
+    let is_held = hold.is_some();
+    let is_due = is_suspect || head.upkeep.is_some_and(|upkeep| upkeep.due_ms <= store.now_ms());
     let current = [("records", hold), (CERTIFICATES, head.unfinished_rotation(desired).or(authority))];
     let findings = head.findings.into_iter().chain(current.into_iter().filter_map(|(key, text)| Some((key.to_owned(), text?)))).collect();
     Ok(Some(Condition { findings, revision: row.revision, is_due, is_held }))

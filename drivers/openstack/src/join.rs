@@ -39,7 +39,8 @@ pub(super) async fn respond(
     downloads: &Downloads,
     request: &JoinRequest,
 ) -> Result<JoinResponse, Error> {
-    let (store, name) = (desired.ledger.store()?, format!("{TOKEN_PREFIX}{}", request.token));
+    let store = desired.ledger.store()?;
+    let name = format!("{TOKEN_PREFIX}{}", request.token);
     let Some(row) = store.rows(desired.id, &name).await?.into_iter().find(|row| row.name == name) else {
         return Ok(JoinOutcome::Denied.into());
     };
@@ -66,7 +67,8 @@ pub(super) async fn respond(
         };
     }
 
-    let (mut boot, mut response) = (token.boot.clone(), JoinResponse::from(JoinOutcome::Noted));
+    let mut boot = token.boot.clone();
+    let mut response = JoinResponse::from(JoinOutcome::Noted);
     match (request.succeeded, version(slot, &request.kubeadm_version)) {
         (Some(true), _) => boot = Boot::Up,
         (Some(false), _) => boot = Boot::Failed(request.reason.trim_start_matches(&format!("{}: ", slot.name())).to_owned()),
@@ -80,7 +82,8 @@ pub(super) async fn respond(
         }
         (None, Ok(_)) => {}
     }
-    let (now_ms, is_change) = (store.now_ms(), token.claim.is_none() || boot != token.boot || response.outcome() == JoinOutcome::Script);
+    let now_ms = store.now_ms();
+    let is_change = token.claim.is_none() || boot != token.boot || response.outcome() == JoinOutcome::Script;
     let is_awaited = boot == Boot::Waiting && slot.boot == Boot::Waiting;
     if is_change || (is_awaited && token.heartbeat.as_ref().is_none_or(|last| now_ms.saturating_sub(last.at_ms) >= HEARTBEAT_MS)) {
         if is_change && token.writes >= MAX_WRITES && boot != Boot::Up {

@@ -20,7 +20,9 @@ fn channel(address: Ipv4Addr) -> (String, u32) {
 /// The boot script replaces `INTERFACE`.
 pub(super) fn configuration(config: &Config, slot: &Slot, endpoint: &Addresses) -> Option<String> {
     let address: Ipv4Addr = endpoint.fixed.as_ref().filter(|_| config.uses_keepalived())?.parse().ok()?;
-    let ((group, router), own, port) = (channel(address), slot.addresses.fixed.as_ref()?, config.api_port);
+    let (group, router) = channel(address);
+    let own = slot.addresses.fixed.as_ref()?;
+    let port = config.api_port;
     let check = |name: &str, options: &str, path: &str| {
         format!(
             r#"vrrp_script {name} {{

@@ -75,7 +75,8 @@ impl Configuration<'_> {
     fn init_documents(&self, is_shared: bool) -> Result<[Value; 3], Error> {
         let mut init = self.node("InitConfiguration")?;
         // kubeadm always creates a token, which no node uses.
-        (init["localAPIEndpoint"], init["bootstrapTokens"]) = (self.local_endpoint(), json!([{"ttl": "1m"}]));
+        init["localAPIEndpoint"] = self.local_endpoint();
+        init["bootstrapTokens"] = json!([{"ttl": "1m"}]);
         let options = &self.config.options;
         let api_server = [&self.config.api_server.flags[..], &options.api_server].concat();
         let own = self.slot.machine.control_plane.as_ref();

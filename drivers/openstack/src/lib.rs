@@ -196,7 +196,8 @@ impl OpenStack {
 
     /// A rotation would strand the nodes that the records lack. Without a sign of those, it does not wait for the cloud.
     async fn prepare_rotation(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<(), Error> {
-        let (head, operation) = (owner::read(cluster).await?.head, mark.operation.to_string());
+        let head = owner::read(cluster).await?.head;
+        let operation = mark.operation.to_string();
         let is_suspect = head.is_suspect(cluster, mark.epoch);
         if head.rotation.is_some_and(|rotation| rotation.operation == operation) && !is_suspect {
             return Ok(());
@@ -214,7 +215,8 @@ impl OpenStack {
 
     /// Stores the public key of a new cluster's key pair, which only its creator can read.
     async fn store_public_key(&self, mark: &Mark, cluster: &DesiredCluster, creator: &str) -> Result<(), Error> {
-        let (cloud, owner) = (&self.settings.cloud, Owner::load(cluster, mark.epoch, &self.settings).await?);
+        let cloud = &self.settings.cloud;
+        let owner = Owner::load(cluster, mark.epoch, &self.settings).await?;
         let mut state = owner.state();
         let Some(name) = cluster.spec.keypair.as_ref().filter(|_| state.config.is_none() && state.head.public_key.is_none()) else {
             return Ok(());
@@ -294,7 +296,8 @@ impl Provisioner for OpenStack {
         if adopted::stage(cluster) == Some(Stage::Returned) {
             return Some("handed back to Magnum; the cluster keeps running".to_owned());
         }
-        let (mut state, own) = (owner::read(cluster).await.ok()?, operation.to_string());
+        let mut state = owner::read(cluster).await.ok()?;
+        let own = operation.to_string();
         let kept = state.head.kept.iter().filter(|(operation, _)| *operation == own || state.config.is_none());
         let mut parts = vec![progress::summary(kept.map(|(_, sentence)| sentence.clone()), "; ")];
         // A cluster that has never run has no volumes, and its project may be out of reach.
@@ -421,7 +424,8 @@ impl Snapshots for OpenStack {
     }
 
     async fn take_snapshot(&self, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<Contents, Error> {
-        let (objects, state) = (self.objects()?, owner::read(cluster).await?);
+        let objects = self.objects()?;
+        let state = owner::read(cluster).await?;
         let api = Api::new(&self.settings, cluster, &state).await?;
         with_timeout(limit::SNAPSHOT, "deliver a snapshot", Box::pin(snapshot::take(objects, &api, &state, snapshot))).await
     }

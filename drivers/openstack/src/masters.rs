@@ -47,7 +47,9 @@ impl Step<'_> {
 
     /// Defines a new master with the image of `to`, or else of the masters that run.
     pub(super) async fn define_master(&self, to: Option<&TemplateSpec>, replaced: Option<&NodeId>) -> Result<Machine, Error> {
-        let (desired, config, group) = (self.desired, self.state.require_config()?, master_group(self.desired)?);
+        let desired = self.desired;
+        let config = self.state.require_config()?;
+        let group = master_group(self.desired)?;
         let image = to.map_or(resolve::image_of(desired, group), |to| &to.image_id);
         let mut machine = match self.state.newest_master().filter(|newest| to.is_none() && newest.image != image) {
             Some(Machine { image, kube_tag, .. }) => {
@@ -125,7 +127,9 @@ impl Step<'_> {
         if !adopted::permits(self.desired, Need::Whole) {
             return Err(Error::Refused("the masters of an adopted cluster cannot change before the commit".to_owned()));
         }
-        let (before, mut after, leaving) = (self.state.clone().serving(), self.state.clone(), Vec::from_iter(successors.keys().cloned()));
+        let before = self.state.clone().serving();
+        let mut after = self.state.clone();
+        let leaving = Vec::from_iter(successors.keys().cloned());
         for (id, machine) in successors {
             match machine {
                 Some(machine) => drop(after.slots.entry(id.clone()).and_modify(|slot| slot.machine = machine.clone())),
@@ -241,7 +245,8 @@ impl Step<'_> {
 
     /// Replaces all masters, and once the snapshot has started, the workers that it lacks.
     pub(super) async fn restore(&mut self, snapshot: &Snapshot) -> Result<(), Error> {
-        let (known, head) = (KnownNodes::in_snapshot(snapshot)?, &mut self.state.head);
+        let known = KnownNodes::in_snapshot(snapshot)?;
+        let head = &mut self.state.head;
         match head.restore.as_mut().filter(|restore| restore.operation == head.operation) {
             Some(restore) if restore.has_stale_workers && !restore.is_pending => {
                 restore.has_stale_workers = false;
@@ -259,14 +264,16 @@ impl Step<'_> {
     }
 
     async fn begin_restore(&mut self, snapshot: &Snapshot) -> Result<(), Error> {
-        let (masters, contents) = (Vec::from_iter(self.state.masters().cloned()), snapshot.contents.clone().unwrap_or_default());
+        let masters = Vec::from_iter(self.state.masters().cloned());
+        let contents = snapshot.contents.clone().unwrap_or_default();
         let mut successors = Successors::from_iter(masters.iter().map(|slot| (slot.id.clone(), None)));
         for slot in masters.iter().rev().skip(self.surplus_masters()) {
             let machine = self.successor(slot, None, &successors).await?;
             self.check_version(&machine, KubeVersion::parse(&contents.kube_version)).await?;
             successors.insert(slot.id.clone(), Some(machine));
         }
-        let (clearance, first) = (self.review(&successors).await?, super::require(masters.first())?);
+        let clearance = self.review(&successors).await?;
+        let first = super::require(masters.first())?;
         if clearance.overlap.is_some() && first.hold().is_none() {
             let mut machines = successors.into_iter().filter_map(|(id, machine)| Some((id, machine?)));
             return machines.try_for_each(|(id, machine)| self.state.restart(&id, machine, clearance.overlap, self.now_ms));
@@ -279,7 +286,8 @@ impl Step<'_> {
             }
             checked => checked?,
         }
-        let (operation, prefix) = (self.state.head.operation.clone(), store::prefix(snapshot, snapshot.attempts));
+        let operation = self.state.head.operation.clone();
+        let prefix = store::prefix(snapshot, snapshot.attempts);
         self.state.head.restore =
             Some(Restore { operation, prefix, parts: contents.parts, is_pending: true, has_stale_workers: true, is_unfinished: true });
         self.give_up(successors, clearance)
@@ -287,7 +295,8 @@ impl Step<'_> {
 
     /// Undoes the holds of an operation that has ended. If the held servers are gone, their successors are all that is left.
     pub(super) async fn end_holds(&mut self) -> Result<(), Error> {
-        let (held, mut exists) = (Vec::from_iter(self.state.masters().filter(|slot| slot.hold().is_some()).cloned()), false);
+        let held = Vec::from_iter(self.state.masters().filter(|slot| slot.hold().is_some()).cloned());
+        let mut exists = false;
         for server in Vec::from_iter(held.iter().filter_map(|slot| slot.serving().server.clone())) {
             let found = Collection::SERVERS.show(&self.session, &server, "").await.map_err(failed("a master's server"))?;
             exists |= found.is_some_and(|server| server["OS-EXT-STS:task_state"] != "deleting");
@@ -303,7 +312,8 @@ impl Step<'_> {
         // An only master that serves, although its script has failed, is stopped again only to drop new settings. A new version has
         // written to etcd's data by then.
         let would_help = |slot: &Slot| {
-            let (last, new) = (slot.last_booted().map(|last| &last.machine), &slot.machine);
+            let last = slot.last_booted().map(|last| &last.machine);
+            let new = &slot.machine;
             last.is_some_and(|last| last.node.image == new.node.image && last.definition != new.definition)
         };
         if due.iter().any(|slot| slot.server.is_some() && !would_help(slot)) && self.api_is_ready().await {

@@ -28,7 +28,9 @@ pub(super) fn require(labels: &Labels, dependent: &[Label], (lacks, need): (bool
 
 /// Fails if the cluster's labels contradict each other or its fields.
 pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
-    let (spec, labels, is_open) = (&desired.spec, &labels::active(&desired.spec, &desired.spec.labels), !has_port_security(desired));
+    let spec = &desired.spec;
+    let labels = &labels::active(&desired.spec, &desired.spec.labels);
+    let is_open = !has_port_security(desired);
     let is_private = MASTER_LB_FLOATING_IP_ENABLED.boolean(labels)? == Some(false);
     require(labels, &[API_SERVER_FLOATING_IP, API_SERVER_FIXED_IP, MASTER_LB_FLAVOR], (!spec.master_lb_enabled, "master_lb_enabled"))?;
     require(labels, &[MASTER_LB_TYPE], (labels::uses_keepalived(spec) && !spec.master_lb_enabled, "master_lb_enabled"))?;
@@ -46,7 +48,8 @@ pub(super) fn check(desired: &DesiredCluster) -> Result<(), Error> {
 
 /// Gives a worker the extra ports and security groups of its group's `labels`, still with names.
 pub(super) fn draft_ports(desired: &DesiredCluster, labels: &Labels, node: &mut Node) -> Result<(), Error> {
-    let (networks, vnic_type) = (labels::extra_networks(labels).list(labels)?, EXTRA_NETWORK_PORT_TYPE.text(labels)?.map(str::to_owned));
+    let networks = labels::extra_networks(labels).list(labels)?;
+    let vnic_type = EXTRA_NETWORK_PORT_TYPE.text(labels)?.map(str::to_owned);
     require(labels, &[EXTRA_NETWORK_PORT_TYPE], (networks.is_empty() || node.bare_metal, "extra_network_names and virtual machines"))?;
     require(labels, &[EXTRA_SECURITY_GROUPS], (!has_port_security(desired), "port_security"))?;
     let port = |network: &str| ExtraPort { network: network.to_owned(), vnic_type: vnic_type.clone(), ..ExtraPort::default() };
@@ -67,7 +70,8 @@ pub(super) async fn find(session: &Session, collection: Collection, kind: &str, 
 pub(super) async fn resolve_ports(session: &Session, node: &mut Node) -> Result<(), Error> {
     for port in &mut node.extra_ports {
         let network = find(session, Collection::NETWORKS, "extra network", &port.network).await?;
-        (port.network, port.is_filtered) = (id(&network), network["port_security_enabled"] != false);
+        port.network = id(&network);
+        port.is_filtered = network["port_security_enabled"] != false;
         port.lacks_subnet = network["subnets"].as_array().is_some_and(Vec::is_empty);
     }
     for group in &mut node.security_groups {
@@ -95,8 +99,11 @@ pub(super) async fn external(session: &Session, desired: &DesiredCluster, balanc
 }
 
 pub(super) async fn balancer(session: &Session, desired: &DesiredCluster, allowed_cidrs: Vec<String>) -> Result<Option<Balancer>, Error> {
-    let (spec, labels) = (&desired.spec, &labels::active(&desired.spec, &desired.spec.labels));
-    let (chosen, mut flavor, mut borrowed_address) = (LoadBalancer::of(labels)?, None, None);
+    let spec = &desired.spec;
+    let labels = &labels::active(&desired.spec, &desired.spec.labels);
+    let chosen = LoadBalancer::of(labels)?;
+    let mut flavor = None;
+    let mut borrowed_address = None;
     if let Some(ident) = MASTER_LB_FLAVOR.given(labels) {
         flavor = Some(id(&find(session, Collection::BALANCER_FLAVORS, "load balancer flavor", ident).await?));
     }
@@ -125,7 +132,8 @@ pub(super) async fn of_nodes(session: &Session, desired: &DesiredCluster) -> Res
         let nameservers = nameservers.filter(|server| !server.is_empty()).map(str::to_owned).collect();
         return Ok((Network::Own { cidr: cidr.to_string(), nameservers }, false));
     }
-    let (ident, wanted) = (desired.spec.fixed_network.as_deref().unwrap_or_default(), desired.spec.fixed_subnet.as_deref());
+    let ident = desired.spec.fixed_network.as_deref().unwrap_or_default();
+    let wanted = desired.spec.fixed_subnet.as_deref();
     let network =
         only("network", ident, neutron::networks(session, ident).await.map_err(failed("the network"))?.into_iter().map(|found| found.id))?;
     let subnets = Subnets::of(session, &network).await.map_err(failed("the network's subnets"))?;

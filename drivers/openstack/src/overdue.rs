@@ -13,12 +13,14 @@ const MAX_CONSOLE_LOGS: usize = 3;
 impl Step<'_> {
     /// Such a node has failed, unless Kubernetes shows it as ready: a restore of the members loses reports.
     pub(super) async fn judge_overdue_nodes(&mut self) {
-        let (timeout, mut results) = (self.settings.boot_timeout, Vec::new());
+        let timeout = self.settings.boot_timeout;
+        let mut results = Vec::new();
         let overdue = self.state.overdue(timeout, self.now_ms);
         if overdue.is_empty() {
             return;
         }
-        let (steps, known) = (self.state.steps(), async { self.api().await?.nodes().await }.await.unwrap_or_default());
+        let steps = self.state.steps();
+        let known = async { self.api().await?.nodes().await }.await.unwrap_or_default();
         for (number, (id, has_joined)) in overdue.into_iter().enumerate() {
             if self.state.slots.get(&id).is_some_and(|slot| known.iter().any(|node| node.is_ready && node.is(slot))) {
                 results.push((id, Boot::Up));

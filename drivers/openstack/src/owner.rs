@@ -51,7 +51,8 @@ impl<'a> Owner<'a> {
     pub(super) async fn load(desired: &'a DesiredCluster, epoch: u64, settings: &'a Settings) -> Result<Self, Error> {
         let store = desired.ledger.store()?;
         let rows = store.rows(desired.id, "").await?;
-        let (mut state, revision) = (State::decode(&rows)?, rows.iter().find(|row| row.name == HEAD).map_or(0, |row| row.revision));
+        let mut state = State::decode(&rows)?;
+        let revision = rows.iter().find(|row| row.name == HEAD).map_or(0, |row| row.revision);
         let rows = state.encode()?;
         state.synchronize();
         Ok(Self { store, settings, desired, epoch, stored: Mutex::new(Stored { state, rows, revision, tokens: BTreeMap::new() }) })
@@ -84,13 +85,16 @@ impl<'a> Owner<'a> {
         }
         let revision = self.store.write(self.desired.id, self.epoch, self.changes(&rows), secret).await?;
         let mut stored = self.stored();
-        (stored.state, stored.rows, stored.revision) = (state.clone(), rows, revision);
+        stored.state = state.clone();
+        stored.rows = rows;
+        stored.revision = revision;
         Ok(state)
     }
 
     /// Makes one pass from the saved state. Without a spec, it deletes everything.
     pub(super) async fn pass(&self, session: &Session, caches: &Caches, spec: Option<&Spec>) -> Result<Report, Error> {
-        let (cluster, ledger) = (self.desired.id.to_string(), self.stored().state.ledger.clone());
+        let cluster = self.desired.id.to_string();
+        let ledger = self.stored().state.ledger.clone();
         let mut cache = caches.take(self.desired.id, self.epoch);
         let report = Reconciler::new(session, &cluster).pass(self, spec, &ledger, &mut cache).await?;
         caches.put(self.desired.id, self.epoch, cache, self.store.now_ms());
@@ -120,7 +124,8 @@ impl infrastructure::Owner for Owner<'_> {
     }
 
     async fn commit(&self, changes: Vec<Change>) -> Result<Ledger, Error> {
-        let (mut state, now_ms) = (self.state(), self.store.now_ms());
+        let mut state = self.state();
+        let now_ms = self.store.now_ms();
         state.change(now_ms, &changes)?;
         for change in changes {
             if let Change::Keep(_, sentence) = &change {

@@ -92,7 +92,8 @@ impl State {
         let heard_ms: BTreeMap<_, _> = self.tokens.values().filter_map(|token| Some((&token.node, heard(token)?))).collect();
         let timeout_ms = u64::try_from(boot_timeout.as_millis()).unwrap_or(u64::MAX);
         let overdue = |slot: &Slot| {
-            let (running_ms, heard_ms) = (slot.running_ms.filter(|_| slot.boot == Boot::Waiting)?, heard_ms.get(&slot.id));
+            let running_ms = slot.running_ms.filter(|_| slot.boot == Boot::Waiting)?;
+            let heard_ms = heard_ms.get(&slot.id);
             let (since_ms, limit_ms) =
                 heard_ms.map_or((running_ms, timeout_ms), |at_ms| (running_ms.max(*at_ms), timeout_ms.max(MIN_SILENCE_MS)));
             (now_ms.saturating_sub(since_ms) >= limit_ms).then(|| (slot.id.clone(), heard_ms.is_some()))

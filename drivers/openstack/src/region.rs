@@ -11,7 +11,8 @@ use super::{OpenStack, resolve::failed, state::State};
 impl OpenStack {
     /// Returns a session in the cluster's project and region, and records that region in `state`.
     pub(super) async fn session_of(&self, desired: &DesiredCluster, state: &mut State) -> Result<Arc<Session>, Error> {
-        let (session, cloud) = (self.session(&desired.project_id)?, &self.settings.cloud);
+        let session = self.session(&desired.project_id)?;
+        let cloud = &self.settings.cloud;
         let granted = session.granted().await.map_err(failed("a token for the cluster's project"))?;
         let regions = granted.token.catalog.regions(Target::NOVA.kinds, cloud.interface);
         let configured = state.config.as_ref().map_or(cloud.region.clone(), |config| Some(config.region.clone()));

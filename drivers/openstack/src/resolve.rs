@@ -56,17 +56,22 @@ pub(super) async fn config(
     desired: &DesiredCluster,
     known_key: Option<String>,
 ) -> Result<Config, Error> {
-    let (spec, template, cloud) = (&desired.spec, &desired.template, &settings.cloud);
+    let spec = &desired.spec;
+    let template = &desired.template;
+    let cloud = &settings.cloud;
     cloud.check_node_authorities(NAME).map_err(Error::Refused)?;
     let api_sources = access::api_sources(settings, desired)?;
     let balancer = networks::balancer(session, desired, api_sources.clone()).await?;
-    let (external, of_nodes) = (networks::external(session, desired, balancer.as_ref()), networks::of_nodes(session, desired));
+    let external = networks::external(session, desired, balancer.as_ref());
+    let of_nodes = networks::of_nodes(session, desired);
     let (external, zones, network, public_key) = tokio::join!(external, cinder::zones(session), of_nodes, async {
         if known_key.is_some() { Ok(known_key) } else { public_key(session, desired).await }
     });
-    let (external_network, (network, lacks_dhcp)) = (external?, network?);
+    let external_network = external?;
+    let (network, lacks_dhcp) = network?;
     let dual_stack = dual_stack::resolve(session, desired, &network).await?;
-    let (volume_zones, options) = (services::optional(zones).map_err(failed("Cinder's zones"))?.unwrap_or_default(), Options::of(desired)?);
+    let volume_zones = services::optional(zones).map_err(failed("Cinder's zones"))?.unwrap_or_default();
+    let options = Options::of(desired)?;
     let catalog = cloud.addons.with_external_grpc(settings.autoscaler_address.clone());
     let addons = catalog.plan(desired, cloud, &options.pods, &volume_zones)?;
     Ok(Config {
@@ -104,16 +109,16 @@ pub(super) async fn refresh(settings: &Settings, desired: &DesiredCluster, confi
         return Ok(());
     }
     let desired = &DesiredCluster { trust: desired.ledger.store()?.trust(desired.id).await?, ..desired.clone() };
-    let (cloud, Options { pods, services, insecure_registry, .. }) = (&settings.cloud, config.options.clone());
-    let (options, catalog) = (
-        Options { pods, services, insecure_registry, ..Options::of(desired)? },
-        cloud.addons.with_external_grpc(settings.autoscaler_address.clone()),
-    );
+    let cloud = &settings.cloud;
+    let Options { pods, services, insecure_registry, .. } = config.options.clone();
+    let options = Options { pods, services, insecure_registry, ..Options::of(desired)? };
+    let catalog = cloud.addons.with_external_grpc(settings.autoscaler_address.clone());
     let (addons, needs_trust) = match config.inherited {
         Some(_) => (catalog.plan_adopted(desired, cloud, &options.pods)?, false),
         None => (catalog.plan(desired, cloud, &options.pods, &config.volume_zones)?, catalog.calls_cloud(desired, cloud)?),
     };
-    let (addons, api_server) = (addons.after(&config.addons), ApiServer::of(&desired.spec.labels, &options.api_server)?);
+    let addons = addons.after(&config.addons);
+    let api_server = ApiServer::of(&desired.spec.labels, &options.api_server)?;
     config.proven.get_or_insert_with(|| Box::new((config.options.clone(), config.api_server.clone())));
     *config = Config { options: options.with_addons(&addons), api_server, addons, needs_trust, source, ..config.clone() };
     Ok(())
@@ -141,7 +146,8 @@ pub(super) fn image_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) ->
 
 /// Makes the checks of Nova's `_validate_flavor_image`, which would come too late for a master that has been deleted.
 fn check_fit(flavor: &nova::Flavor, image: &glance::Image, node: &Node) -> Result<(), Error> {
-    let (name, disk_gb) = (&flavor.name, node.boot_volume.as_ref().map_or(flavor.disk, |volume| volume.size_gb));
+    let name = &flavor.name;
+    let disk_gb = node.boot_volume.as_ref().map_or(flavor.disk, |volume| volume.size_gb);
     let reasons = [
         flavor.is_disabled.then(|| format!("the flavor {name} is disabled")),
         image.status.as_ref().filter(|status| *status != "active").map(|status| format!("the image {} is {status}", image.id)),
@@ -162,7 +168,8 @@ pub(super) fn active_labels(desired: &DesiredCluster, group: &NodeGroup) -> Labe
 }
 
 pub(super) fn flavor_of<'a>(desired: &'a DesiredCluster, group: &'a NodeGroup) -> &'a str {
-    let (spec, own) = (&desired.spec, group.flavor_id.as_deref().filter(|_| !group.is_default));
+    let spec = &desired.spec;
+    let own = group.flavor_id.as_deref().filter(|_| !group.is_default);
     if group.name == DEFAULT_MASTER { spec.master_flavor_id.as_deref() } else { own.or(spec.flavor_id.as_deref()) }
         .unwrap_or(DEFAULT_FLAVOR)
 }
@@ -175,7 +182,8 @@ pub(super) async fn machine(
     group: &NodeGroup,
     image: &str,
 ) -> Result<Machine, Error> {
-    let (mut machine, ident) = (draft(&config.volume_zones, desired, group, image)?, flavor_of(desired, group));
+    let mut machine = draft(&config.volume_zones, desired, group, image)?;
+    let ident = flavor_of(desired, group);
     let (flavor, images) = tokio::join!(nova::any_flavor(session, ident), glance::images(session, image));
     let missing = || Error::Refused(format!("the flavor {ident:?} of the node group {} does not exist", group.name));
     let flavor = flavor.map_err(failed("the flavor"))?.ok_or_else(missing)?;
@@ -184,7 +192,8 @@ pub(super) async fn machine(
     if machine.node.tier == Tier::Masters && config.uses_keepalived() && !image.has_keepalived() {
         return Err(Error::Refused(format!("the masters need keepalived, but the image {} lacks the property keepalived=true", image.id)));
     }
-    (machine.node.flavor, machine.node.image) = (Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram }, image.id);
+    machine.node.flavor = Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram };
+    machine.node.image = image.id;
     machine.node.config_drive |= config.lacks_dhcp;
     networks::resolve_ports(session, &mut machine.node).await?;
     Ok(machine)
@@ -192,10 +201,13 @@ pub(super) async fn machine(
 
 /// Like [`machine`], without the cloud: the flavor has no size, and it, the image and the networks may be names.
 pub(super) fn draft(volume_zones: &[String], desired: &DesiredCluster, group: &NodeGroup, image: &str) -> Result<Machine, Error> {
-    let (spec, own, is_master) = (&desired.spec, Some(group).filter(|group| !group.is_default), group.name == DEFAULT_MASTER);
+    let spec = &desired.spec;
+    let own = Some(group).filter(|group| !group.is_default);
+    let is_master = group.name == DEFAULT_MASTER;
     let labels = &active_labels(desired, group);
     let server_type = labels::WORKER_SERVER_TYPE.text(labels)?.filter(|_| !is_master).unwrap_or(&desired.template.server_type);
-    let (bare_metal, own_volume) = (server_type == BARE_METAL, own.and_then(|group| group.docker_volume_size));
+    let bare_metal = server_type == BARE_METAL;
+    let own_volume = own.and_then(|group| group.docker_volume_size);
     if bare_metal && own_volume.is_some_and(|size| size > 0) {
         return Err(Error::Refused("bare metal nodes cannot have volumes; omit docker_volume_size".to_owned()));
     }

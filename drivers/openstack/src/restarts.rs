@@ -117,7 +117,8 @@ fn namespaces(manifest: &str) -> Vec<&str> {
 }
 
 async fn list(api: &Api<'_>, path: &str) -> Result<Vec<Workload>, Error> {
-    let (mut workloads, mut position) = (Vec::new(), String::new());
+    let mut workloads = Vec::new();
+    let mut position = String::new();
     for _ in 0..MAX_PAGES {
         let bytes = api.client.bytes(Method::GET, &format!("{path}?limit={PAGE_SIZE}&continue={position}"), &Payload::Nothing).await?;
         let page: Page = serde_json::from_slice(&bytes).map_err(|error| Error::Broken(format!("invalid response to {path}: {error}")))?;
@@ -153,7 +154,8 @@ async fn pass(api: &Api<'_>, manifest: &str, restarts: &mut Restarts, ca: Option
         for kind in KINDS {
             let path = format!("/apis/apps/v1/namespaces/{namespace}/{kind}");
             for workload in list(api, &path).await? {
-                let (name, is_patched) = (&workload.metadata.name, workload.spec.template.metadata.annotations.operation == operation);
+                let name = &workload.metadata.name;
+                let is_patched = workload.spec.template.metadata.annotations.operation == operation;
                 if !is_patched {
                     api.send(Method::PATCH, &format!("{path}/{}", encoded(name)), &patch).await?;
                 }
@@ -178,7 +180,8 @@ impl State {
             passed.map_or_else(|_| Err("timed out".to_owned()), |passed| passed.map_err(|error| format!("{:.300}", error.to_string())));
         let pods = passed.as_ref().ok().map(|remaining| remaining.iter().map(|(_, pods)| pods).sum::<u64>());
         if pods.is_some_and(|pods| restarts.fewest.is_none_or(|fewest| pods < fewest)) {
-            (restarts.fewest, restarts.progress_ms) = (pods, now_ms);
+            restarts.fewest = pods;
+            restarts.progress_ms = now_ms;
         }
         let is_stalled = now_ms.saturating_sub(restarts.progress_ms) >= PATIENCE_MS;
         restarts.waiting = match passed.map(|remaining| summary(remaining.into_iter().map(|(name, _)| name), ", ")) {
@@ -196,7 +199,8 @@ impl State {
 
     /// Makes one pass after a restore. The inner result is that of [`Self::restart_pods`].
     pub(super) async fn restart_restored_pods(&mut self, api: &Api<'_>, operation: &str) -> Result<Result<bool, Error>, Error> {
-        let (authority, store) = (api.desired.authorities.open(Purpose::Cluster).await?, api.desired.ledger.store()?);
+        let authority = api.desired.authorities.open(Purpose::Cluster).await?;
+        let store = api.desired.ledger.store()?;
         // Each master has its own renewed certificate of an expired CA.
         let ca = (!authority.has_expired(store.wall_ms())).then(|| authority.certificate_pem());
         let restarted = self.restart_pods(api, operation, ca, store.now_ms()).await;

@@ -40,7 +40,8 @@ pub(super) async fn survey(mut step: Step<'_>) -> Result<Findings, Error> {
     if !step.state.head.initialized || step.state.config.is_none() {
         return Err(Error::Refused("the records show no master that has booted, so this cluster can only be deleted".to_owned()));
     }
-    let (survey, known) = (step.survey().await?, async { step.api().await?.nodes().await }.await.ok());
+    let survey = step.survey().await?;
+    let known = async { step.api().await?.nodes().await }.await.ok();
     let has_joined = |server: &str| known.iter().flatten().any(|node| node.is_ready && node.provider.ends_with(server));
     let Adoption { ledger, servers, gone, unused } = survey.adopt(&step.state.ledger, has_joined, step.now_ms).map_err(Error::Refused)?;
     let shared = ledger.entries().filter(|entry| entry.role.node().is_none() && entry.serial >= step.state.ledger.next_serial());
@@ -94,8 +95,10 @@ impl Resync<'_> {
 
     /// Describes a server. A volume or port that the definition lacked would be deleted.
     async fn machine(&mut self, id: &NodeId, server: &FoundServer) -> Result<Machine, Error> {
-        let (group, flavor) = (self.group(id)?, self.flavor(server.flavor.as_deref().unwrap_or_default()).await?);
-        let (state, image) = (&self.step.state, server.image.as_deref().unwrap_or(resolve::image_of(&self.desired, &group)));
+        let group = self.group(id)?;
+        let flavor = self.flavor(server.flavor.as_deref().unwrap_or_default()).await?;
+        let state = &self.step.state;
+        let image = server.image.as_deref().unwrap_or(resolve::image_of(&self.desired, &group));
         let mut machine = resolve::draft(&state.require_config()?.volume_zones, &self.desired, &group, image)?;
         let mut alike = state.slots.values().map(|slot| &slot.machine).filter(|other| other.node.image == image);
         (machine.image, machine.kube_tag) = alike.next().map_or((machine.image, String::new()), |other| {
@@ -123,7 +126,9 @@ impl Resync<'_> {
             None => {
                 let mut slot = Slot::new(id.clone(), self.machine(id, server).await?, String::new());
                 let part = |role: fn(NodeId) -> Role| self.step.state.ledger.live(&role(id.clone())).and_then(|entry| entry.id.clone());
-                (slot.server, slot.port, slot.stage) = (part(Role::Server), part(Role::Port), Stage::Running);
+                slot.server = part(Role::Server);
+                slot.port = part(Role::Port);
+                slot.stage = Stage::Running;
                 // This keeps the servers' order, which tells the newest master. One whose boot is only assumed must not pass on its image.
                 slot.running_ms = Some(self.known.as_ref().map_or(0, |_| self.step.now_ms).saturating_add(server.serial));
                 slot.predecessors = recorded.iter().flat_map(|old| old.predecessors.iter().chain(&old.addresses.fixed)).cloned().collect();
@@ -138,7 +143,8 @@ impl Resync<'_> {
             slot.addresses = server.addresses.clone();
         }
         if slot.boot == Boot::Waiting && self.known.iter().flatten().any(|node| node.is(&slot)) {
-            (slot.boot, slot.running_ms) = (Boot::Up, slot.running_ms.or(Some(self.step.now_ms)));
+            slot.boot = Boot::Up;
+            slot.running_ms = slot.running_ms.or(Some(self.step.now_ms));
             self.changed.insert(id.clone());
         }
         let next = self.step.state.head.next_index.entry(id.group.clone()).or_default();
@@ -182,25 +188,29 @@ impl Resync<'_> {
 
     /// Gives a group the size of its nodes, and the flavor and the image that all of them have.
     fn measure(&mut self, mut group: NodeGroup) -> NodeGroup {
-        let (prefix, is_masters) = (slots::prefix(&group), group.name == DEFAULT_MASTER);
+        let prefix = slots::prefix(&group);
+        let is_masters = group.name == DEFAULT_MASTER;
         let nodes = || self.step.state.of_group(&prefix).filter(|slot| slot.boot == Boot::Up || is_masters);
         let count = u32::try_from(nodes().count()).unwrap_or(u32::MAX);
         if count != group.node_count && !(is_masters && count.is_multiple_of(2)) {
             self.notes.push(format!("the size of {} is {count}, not {}", group.name, group.node_count));
             group.node_count = count;
         }
-        let (flavor, recorded) = (common(nodes().map(|slot| &slot.machine.node.flavor.id)), resolve::flavor_of(&self.desired, &group));
+        let flavor = common(nodes().map(|slot| &slot.machine.node.flavor.id));
+        let recorded = resolve::flavor_of(&self.desired, &group);
         if let Some((name, Flavor { id, .. })) = self.flavors.iter().find(|(_, found)| Some(&found.id) == flavor)
             && (group.flavor_id.is_none() || (recorded != id && recorded != name))
         {
             self.notes.push(format!("the flavor of {} is {name}", group.name));
-            (group.flavor_id, group.resolved_flavor) = (Some(name.clone()), Some(id.clone()));
+            group.flavor_id = Some(name.clone());
+            group.resolved_flavor = Some(id.clone());
         }
         if let Some(image) = common(nodes().map(|slot| &slot.machine.image))
             && !(group.is_default || group.image_id.as_ref() == Some(image))
         {
             self.notes.push(format!("the image of {} is {image}", group.name));
-            (group.image_id, group.resolved_image) = (Some(image.clone()), Some(image.clone()));
+            group.image_id = Some(image.clone());
+            group.resolved_image = Some(image.clone());
         }
         group
     }
@@ -208,7 +218,8 @@ impl Resync<'_> {
     /// Records the definitions of a group's adopted nodes, so that a change replaces only those with another flavor.
     fn define(&mut self, group: &NodeGroup) {
         for slot in self.step.state.slots.values_mut().filter(|slot| slot.machine.group == group.name && slot.operation.is_empty()) {
-            let (id, recorded) = (&slot.machine.node.flavor.id, resolve::flavor_of(&self.desired, group));
+            let id = &slot.machine.node.flavor.id;
+            let recorded = resolve::flavor_of(&self.desired, group);
             let is_named = group.resolved_flavor.is_none() && self.flavors.get(recorded).is_some_and(|found| found.id == *id);
             slot.machine.definition = Some(definition::with_flavor(&self.desired, group, if is_named { recorded } else { id }));
         }
@@ -235,7 +246,8 @@ impl Resync<'_> {
         if self.known.is_none() && !self.changed.is_empty() {
             self.notes.push("the cluster's API does not respond, so all new servers are taken to have joined".to_owned());
         }
-        let (image, Step { mut state, owner, epoch, .. }) = (self.upgrade().await?, self.step);
+        let image = self.upgrade().await?;
+        let Step { mut state, owner, epoch, .. } = self.step;
         state.head.expect_change();
         state.synchronize();
         Ok(Findings { epoch, rows: owner.changes(&state.encode()?), groups, image, notes: self.notes })

@@ -54,7 +54,8 @@ pub(super) async fn require(api: &Api<'_>, namespace: &str, ca: &str) -> Result<
 /// Makes the controller retry in all namespaces, and names the ConfigMaps that lack `ca`. Errors are only logged, because the controller
 /// gets there by itself in the end. Without a list, any namespace may lack it.
 pub(super) async fn retry_everywhere(api: &Api<'_>, ca: &str) -> Vec<String> {
-    let (path, mut names) = (format!("/api/v1/configmaps?fieldSelector=metadata.name%3D{NAME}&"), vec![format!("*/{NAME}")]);
+    let path = format!("/api/v1/configmaps?fieldSelector=metadata.name%3D{NAME}&");
+    let mut names = vec![format!("*/{NAME}")];
     let retries = async {
         let mut outdated = list_all(&api.client, &path, FIELDS, |map| Outdated::of(map, ca)).await?;
         names = Vec::from_iter(outdated.iter().map(|map| format!("{}/{NAME}", map.namespace)));

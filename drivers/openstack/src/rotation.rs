@@ -157,17 +157,21 @@ impl OpenStack {
     pub(super) async fn rotate_ca(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
         let missing = "cannot rotate credentials: driver openstack rotates only the Keystone trust, and trusts are not configured";
         let new = cluster.authorities.coming_certificate(Purpose::Cluster).ok_or_else(|| Error::Refused(missing.to_owned()))?;
-        let (owner, now_ms) = (Owner::load(cluster, mark.epoch, &self.settings).await?, cluster.ledger.store()?.now_ms());
-        let (mut state, operation) = (owner.state(), mark.operation.to_string());
+        let owner = Owner::load(cluster, mark.epoch, &self.settings).await?;
+        let now_ms = cluster.ledger.store()?.now_ms();
+        let mut state = owner.state();
+        let operation = mark.operation.to_string();
         let api = Api::new(&self.settings, cluster, &state).await?;
         if state.head.rotation.as_ref().is_none_or(|rotation| rotation.operation != operation) {
             // A key that cannot be read fails the operation before any node is involved.
             cluster.authorities.coming(Purpose::Cluster).await?;
-            let (current, wall_ms) = (cluster.authorities.in_use().open(Purpose::Cluster).await?, cluster.ledger.store()?.wall_ms());
+            let current = cluster.authorities.in_use().open(Purpose::Cluster).await?;
+            let wall_ms = cluster.ledger.store()?.wall_ms();
             state.begin_rotation(operation.clone(), &current, new, [now_ms, wall_ms])?;
         }
         state.open_rotation_tokens()?;
-        let (mut keys, mut poll_after) = (None, self.settings.cloud.poll);
+        let mut keys = None;
+        let mut poll_after = self.settings.cloud.poll;
         if state.trusts_both_cas() {
             poll_after = poll_after.max(restarts::POLL);
             if state.restart_pods(&api, &operation, Some(new), now_ms).await? {
@@ -185,7 +189,8 @@ impl OpenStack {
             })
             .await;
             let error = notified.map_or_else(|_| Some("timed out".to_owned()), |result| result.err().map(|error| error.to_string()));
-            (progress.notified_ms, progress.problem) = (Some(now_ms), error.map(|error| format!("failed to notify a node: {error}")));
+            progress.notified_ms = Some(now_ms);
+            progress.problem = error.map(|error| format!("failed to notify a node: {error}"));
             state = owner.save(state, None).await?;
         }
         match state.rotation_verdict(now_ms) {
@@ -213,7 +218,8 @@ pub(super) async fn respond(
     row: LedgerRow,
     follower: Follower,
 ) -> Result<JoinResponse, Error> {
-    let (store, node) = (desired.ledger.store()?, &follower.node);
+    let store = desired.ledger.store()?;
+    let node = &follower.node;
     let state = State::decode(
         &[store.rows(desired.id, HEAD).await?, store.rows(desired.id, &state::slot_row(&node.group, node.index)).await?].concat(),
     )?;
@@ -225,7 +231,8 @@ pub(super) async fn respond(
         return write(None).await.map(|_| JoinOutcome::Denied.into());
     }
 
-    let (mut next, mut text) = (follower.clone(), None);
+    let mut next = follower.clone();
+    let mut text = None;
     if next.operation != rotation.operation {
         next = Follower::new(next.node, rotation.operation.clone());
     }
@@ -262,13 +269,14 @@ async fn render(
     slot: &Slot,
     now_ms: u64,
 ) -> Result<Option<String>, Error> {
-    let (current, pending) =
-        (desired.authorities.in_use().open(Purpose::Cluster).await?, desired.authorities.coming(Purpose::Cluster).await?);
+    let current = desired.authorities.in_use().open(Purpose::Cluster).await?;
+    let pending = desired.authorities.coming(Purpose::Cluster).await?;
     let new = pending.as_ref().unwrap_or(&current);
     if fingerprint(new.certificate_pem()) != rotation.ca {
         return Ok(None);
     }
-    let (phase, mut files) = (rotation.phase(), Vec::new());
+    let phase = rotation.phase();
+    let mut files = Vec::new();
     let commands = if rotation.is_switching {
         files.extend(script::credentials(new, slot, now_ms)?);
         files.push(kubelet_tls::file(new, slot, now_ms)?);

@@ -111,7 +111,8 @@ fn instances(state: &State, group: &NodeGroup, leaving: &[String]) -> Vec<Instan
     let prefix = slots::prefix(group);
     let mut slots: Vec<&Slot> = state.of_group(&prefix).collect();
     slots.sort_by_key(|slot| (slot.has_failed(), slot.boot != Boot::Up));
-    let (mut vacancies, mut instances) = (slots::size(group), Vec::new());
+    let mut vacancies = slots::size(group);
+    let mut instances = Vec::new();
     for slot in slots {
         let state = match &slot.boot {
             _ if slot.is_among(leaving) => InstanceState::Deleting,

@@ -47,7 +47,8 @@ pub(super) async fn keys(desired: &DesiredCluster) -> Result<BTreeMap<String, St
 
 /// Returns the provisioner's secret with a new key for the front proxy's CA.
 pub(super) async fn with_new_front_proxy_key(desired: &DesiredCluster) -> Result<Secret, Error> {
-    let (mut keys, key) = (keys(desired).await?, PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?);
+    let mut keys = keys(desired).await?;
+    let key = PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))?;
     keys.insert(FRONT_PROXY_KEY.to_owned(), key.pem().to_owned());
     keys.remove(inherited::FRONT_PROXY_CERTIFICATE);
     Ok(Secret::new(state::encode(&keys)?))
@@ -60,7 +61,9 @@ pub(super) async fn render(
     version: &str,
     systemd_cgroups: bool,
 ) -> Result<String, Error> {
-    let (store, config, cluster) = (desired.ledger.store()?, state.require_config()?, desired.id.to_string());
+    let store = desired.ledger.store()?;
+    let config = state.require_config()?;
+    let cluster = desired.id.to_string();
     let endpoint = state.endpoint().cloned().unwrap_or_default();
     let kubeadm = Configuration {
         cluster: &cluster,
@@ -110,7 +113,8 @@ pub(super) fn credentials(signer: &CertificateAuthority, slot: &Slot, now_ms: u6
     if slot.is_master() {
         return Ok(vec![("ca.key", signer.key().pem().to_owned())]);
     }
-    let (name, organization) = (format!("system:node:{}", slot.name()), "system:nodes".to_owned());
+    let name = format!("system:node:{}", slot.name());
+    let organization = "system:nodes".to_owned();
     let issued = signer.issue_client(&Client { name, organization, now_ms, valid: LIFETIME });
     let issued = issued.map_err(|error| Error::Refused(error.to_string()))?;
     Ok(vec![("node.key", issued.key.pem().to_owned()), ("node.crt", issued.certificate_pem)])

@@ -66,7 +66,9 @@ impl State {
         if self.head.operation == operation {
             return Ok(());
         }
-        (self.head.operation, self.head.operation_ms, self.head.settled_ms) = (operation.to_owned(), now_ms, None);
+        self.head.operation = operation.to_owned();
+        self.head.operation_ms = now_ms;
+        self.head.settled_ms = None;
         self.head.abort = None;
         self.head.expect_change();
         self.update_avoided_zones(now_ms);

@@ -77,7 +77,8 @@ impl Writer<'_> {
         if self.contents.parts == MAX_PARTS {
             return Err(Error::Refused("the cluster's etcd is larger than 8 GiB".to_owned()));
         }
-        let (plain, name) = (std::mem::take(&mut self.pending), format!("{}{}", self.prefix, self.contents.parts));
+        let plain = std::mem::take(&mut self.pending);
+        let name = format!("{}{}", self.prefix, self.contents.parts);
         (self.contents.parts, self.contents.bytes) = (self.contents.parts + 1, self.contents.bytes + plain.len() as u64);
         let compress = move || {
             let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
@@ -104,7 +105,9 @@ pub(super) async fn take(objects: &Objects, api: &Api<'_>, state: &State, snapsh
     let first = (snapshot.attempts as usize).saturating_sub(1).checked_rem(masters.len()).unwrap_or_default();
     masters.rotate_left(first);
     let contents = Contents { kube_version: api.version().await?, nodes: state::encode(&KnownNodes::of(state).0)?, ..Contents::default() };
-    let (mut source, key, prefix) = (api.snapshot(&masters).await?, key(api.desired).await?, store::prefix(snapshot, snapshot.attempts));
+    let mut source = api.snapshot(&masters).await?;
+    let key = key(api.desired).await?;
+    let prefix = store::prefix(snapshot, snapshot.attempts);
     let mut writer = Writer { objects, key, prefix, pending: Vec::new(), contents, digest: Sha256::new(), last: Vec::new() };
     while let Some(piece) = source.next_blob().await? {
         writer.push(piece).await?;
@@ -114,7 +117,8 @@ pub(super) async fn take(objects: &Objects, api: &Api<'_>, state: &State, snapsh
 
 /// Returns a decrypted part, which is still compressed.
 pub(super) async fn read(objects: &Objects, desired: &DesiredCluster, prefix: &str, part: u32) -> Result<Secret, Error> {
-    let (name, key) = (format!("{prefix}{part}"), key(desired).await?);
+    let name = format!("{prefix}{part}");
+    let key = key(desired).await?;
     key.decrypt(&name, &objects.get(&name).await?).map_err(|_| Error::Refused(format!("part {part} of the snapshot is damaged")))
 }
 
@@ -129,7 +133,8 @@ mod tests {
     }
 
     async fn write(objects: &Objects, snapshot: &Snapshot, pieces: &[Vec<u8>]) -> Result<Contents, Error> {
-        let (prefix, contents) = (store::prefix(snapshot, 1), Contents::default());
+        let prefix = store::prefix(snapshot, 1);
+        let contents = Contents::default();
         let mut writer = Writer { objects, key: key(), prefix, pending: Vec::new(), contents, digest: Sha256::new(), last: Vec::new() };
         for piece in pieces {
             writer.push(piece.clone()).await?;
@@ -139,8 +144,10 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_whole_snapshot_is_accepted_and_its_parts_cannot_be_read_or_exchanged() {
-        let (directory, snapshot) = (tempfile::tempdir().unwrap(), Snapshot { attempts: 1, ..Snapshot::default() });
-        let (objects, prefix) = (Objects::Directory(directory.path().to_owned()), store::prefix(&snapshot, 1));
+        let directory = tempfile::tempdir().unwrap();
+        let snapshot = Snapshot { attempts: 1, ..Snapshot::default() };
+        let objects = Objects::Directory(directory.path().to_owned());
+        let prefix = store::prefix(&snapshot, 1);
         let mut pieces = Vec::from_iter((0..3).map(|byte| vec![byte; PART_BYTES / 2]));
         pieces.push(Sha256::digest(pieces.concat()).to_vec());
         for broken in [&pieces[..3], &pieces[1..], &[]] {
@@ -148,7 +155,8 @@ mod tests {
         }
         let contents = write(&objects, &snapshot, &pieces).await.unwrap();
         assert_eq!((contents.parts, contents.bytes), (2, pieces.concat().len() as u64));
-        let (mut compressed, mut whole) = (Vec::new(), Vec::new());
+        let mut compressed = Vec::new();
+        let mut whole = Vec::new();
         for (part, other) in [(0, 1), (1, 0)] {
             let stored = objects.get(&format!("{prefix}{part}")).await.unwrap();
             assert!(key().decrypt(&format!("{prefix}{other}"), &stored).is_err() && !stored.starts_with(b"\x1f\x8b"));

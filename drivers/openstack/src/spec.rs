@@ -73,7 +73,8 @@ fn ssh_rules(sources: &[String]) -> Vec<Rule> {
 /// Workers never reach etcd. SSH and the API are open only over IPv4.
 fn rules(config: &Config, ssh_sources: &[String]) -> Vec<Rule> {
     let rule = |tier, protocol, ports, source| Rule { tier, protocol, ports, source };
-    let (anywhere, mut rules) = (|| Source::Cidr(ANYWHERE.to_owned()), Vec::new());
+    let anywhere = || Source::Cidr(ANYWHERE.to_owned());
+    let mut rules = Vec::new();
     for tier in [Tier::Masters, Tier::Workers] {
         rules.push(rule(tier, "icmp", None, anywhere()));
         for protocol in ["tcp", "udp"] {

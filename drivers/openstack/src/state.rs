@@ -356,7 +356,9 @@ pub(super) fn encode(record: &impl Serialize) -> Result<Vec<u8>, Error> {
 impl State {
     /// Decodes rows, which need not be all of the cluster's.
     pub(super) fn decode(rows: &[LedgerRow]) -> Result<Self, Error> {
-        let (mut state, mut entries, mut failures) = (Self::default(), Vec::<Entry>::new(), BTreeMap::new());
+        let mut state = Self::default();
+        let mut entries = Vec::<Entry>::new();
+        let mut failures = BTreeMap::new();
         for row in rows {
             let (kind, rest) = row.name.split_at(row.name.find('/').map_or(row.name.len(), |slash| slash + 1));
             match kind {
@@ -397,15 +399,22 @@ impl State {
         let Self { head, slots, tokens, followers, ledger, .. } = self;
         for slot in slots.values_mut() {
             let id = |role: fn(NodeId) -> Role| ledger.live(&role(slot.id.clone())).and_then(|entry| entry.id.clone());
-            let (server, port, volume) = (id(Role::Server), id(Role::Port), id(Role::DataVolume));
+            let server = id(Role::Server);
+            let port = id(Role::Port);
+            let volume = id(Role::DataVolume);
             if server != slot.server {
-                (slot.boot, slot.stage, slot.running_ms, slot.claim) = (Boot::Waiting, Stage::Preparing, None, None);
+                slot.boot = Boot::Waiting;
+                slot.stage = Stage::Preparing;
+                slot.running_ms = None;
+                slot.claim = None;
             }
             if port != slot.port {
                 let former = std::mem::take(&mut slot.addresses).fixed.filter(|_| slot.is_master());
                 slot.predecessors.extend(former.filter(|address| !slot.predecessors.contains(address)));
             }
-            (slot.server, slot.port, slot.volume) = (server, port, volume);
+            slot.server = server;
+            slot.port = port;
+            slot.volume = volume;
         }
         tokens.retain(|_, token| {
             let is_live = ledger.live(&Role::Server(token.node.clone())).is_some_and(|entry| entry.serial == token.serial);
@@ -419,7 +428,9 @@ impl State {
             slot.boot != Boot::Up
         });
         for slot in slots.values_mut().filter(|slot| slot.is_master() && slot.boot == Boot::Up && slot.hold().is_none()) {
-            (slot.predecessors, slot.former, head.initialized) = (Vec::new(), None, true);
+            slot.predecessors = Vec::new();
+            slot.former = None;
+            head.initialized = true;
             head.restore.iter_mut().for_each(|restore| restore.is_pending = false);
         }
         followers.retain(|claim, follower| slots.get(&follower.node).is_some_and(|slot| slot.serving().claim.as_ref() == Some(claim)));

@@ -61,8 +61,10 @@ pub(super) struct Step<'a> {
 
 impl<'a> Step<'a> {
     pub(super) async fn load(driver: &'a OpenStack, epoch: u64, desired: &'a DesiredCluster) -> Result<Self, Error> {
-        let (OpenStack { settings, caches, .. }, cluster) = (driver, desired.id.to_string());
-        let (owner, now_ms) = (Owner::load(desired, epoch, settings).await?, desired.ledger.store()?.now_ms());
+        let OpenStack { settings, caches, .. } = driver;
+        let cluster = desired.id.to_string();
+        let owner = Owner::load(desired, epoch, settings).await?;
+        let now_ms = desired.ledger.store()?.now_ms();
         let mut state = owner.state();
         let session = driver.session_of(desired, &mut state).await?;
         Ok(Self { owner, session, settings, desired, cluster, epoch, state, now_ms, is_incomplete: false, caches, keys: None })
@@ -124,7 +126,9 @@ impl<'a> Step<'a> {
             capabilities::check(self.desired, model::nodegroup::query::counts(&self.desired.groups).masters)?;
             let config = resolve::config(&self.session, self.settings, self.desired, self.state.head.public_key.take()).await?;
             let (keys, tunnel) = script::generate_keys(self.settings.tunnels && resolve::is_private(self.desired, &config))?;
-            (self.state.config, self.state.tunnel, self.keys) = (Some(config), tunnel, Some(keys));
+            self.state.config = Some(config);
+            self.state.tunnel = tunnel;
+            self.keys = Some(keys);
         }
         let trial = &self.state.require_config()?.trial;
         let has_passed = self.state.staying(&[]).any(|master| master.machine.definition == *trial);
@@ -150,8 +154,8 @@ impl<'a> Step<'a> {
 
     /// Returns the cluster's records once the change is complete.
     pub(super) async fn run(mut self, mark: &Mark, edit: Edit<'_>) -> Result<Progress<State>, Error> {
-        let (operation, purpose) =
-            (mark.operation.to_string(), if matches!(edit, Edit::Create) { Purpose::Whole } else { Purpose::Change });
+        let operation = mark.operation.to_string();
+        let purpose = if matches!(edit, Edit::Create) { Purpose::Whole } else { Purpose::Change };
         self.take_over(&operation).await?;
         self.state.excuse_silence(&operation, self.now_ms);
         self.judge_overdue_nodes().await;
@@ -212,7 +216,8 @@ impl<'a> Step<'a> {
         }
         self.state.begin(&mark.operation.to_string(), self.now_ms)?;
         self.state.slots.clear();
-        (self.state.config, self.state.head.objection) = (None, None);
+        self.state.config = None;
+        self.state.head.objection = None;
         let poll_after = if self.pass(Purpose::Whole).await? { SOON } else { self.settings.cloud.poll };
         // The cloud controller would create its load balancers again while a server runs.
         let has_servers = self.state.ledger.entries().any(|entry| entry.role.kind() == Kind::Server && entry.id.is_some());

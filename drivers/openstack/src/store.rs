@@ -69,7 +69,8 @@ async fn on_disk<T: Send + 'static>(action: &str, work: impl FnOnce() -> io::Res
 
 /// Creates the directories below `root` but not `root` itself, whose absence means that the store is not mounted.
 fn write(root: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let (path, root_directory) = (root.join(name), File::open(root)?);
+    let path = root.join(name);
+    let root_directory = File::open(root)?;
     let directories = Vec::from_iter(path.ancestors().skip(1).take_while(|directory| *directory != root));
     directories.first().map(fs::create_dir_all).transpose()?;
     let mut file = File::create(&path)?;
@@ -97,7 +98,8 @@ fn remove_attempt(root: &Path, prefix: &str) -> io::Result<()> {
 impl S3 {
     /// Returns `None` for an object that does not exist, unless it was to be written.
     async fn send(&self, method: Method, name: &str, body: Vec<u8>) -> Result<Option<Bytes>, Error> {
-        let (bucket, credentials) = (&self.bucket, Some(&self.credentials));
+        let bucket = &self.bucket;
+        let credentials = Some(&self.credentials);
         let (action, url) = match method {
             Method::PUT => ("write an object", bucket.put_object(credentials, name).sign(SIGNATURE_LIFETIME)),
             Method::HEAD => ("find an object", bucket.head_object(credentials, name).sign(SIGNATURE_LIFETIME)),
@@ -165,11 +167,14 @@ impl Objects {
     pub(super) async fn delete(&self, snapshot: &Snapshot) -> Result<(), Error> {
         match self {
             Self::Directory(root) if snapshot.state() == State::Creating => {
-                let (root, prefixes) = (root.clone(), Vec::from_iter((1..=snapshot.attempts).map(|attempt| prefix(snapshot, attempt))));
+                let root = root.clone();
+                let prefixes = Vec::from_iter((1..=snapshot.attempts).map(|attempt| prefix(snapshot, attempt)));
                 on_disk("delete files", move || prefixes.iter().try_for_each(|prefix| remove_attempt(&root, prefix))).await
             }
             Self::Directory(root) => {
-                let (root, cluster, id) = (root.clone(), snapshot.cluster.to_string(), snapshot.id.to_string());
+                let root = root.clone();
+                let cluster = snapshot.cluster.to_string();
+                let id = snapshot.id.to_string();
                 on_disk("delete files", move || remove(&root, &cluster, &id)).await
             }
             Self::S3(s3) => {
@@ -187,8 +192,8 @@ impl Store {
     /// Writes, reads and deletes a small object. `authorities` are further CAs of an S3 service.
     pub async fn check(&self, authorities: Option<&[u8]>) -> Result<(), Error> {
         // No cluster has the nil ID.
-        let (objects, probe) =
-            (Objects::open(self, authorities)?, Snapshot { attempts: 1, state: State::Deleting.into(), ..Snapshot::default() });
+        let objects = Objects::open(self, authorities)?;
+        let probe = Snapshot { attempts: 1, state: State::Deleting.into(), ..Snapshot::default() };
         let name = format!("{}0", prefix(&probe, 1));
         objects.put(name.clone(), b"probe".to_vec()).await?;
         let read = objects.get(&name).await;

@@ -55,7 +55,9 @@ impl Slot {
 impl Machine {
     /// Takes the version of Kubernetes from `other`.
     pub(super) fn with_release_of(mut self, other: &Self) -> Self {
-        (self.image, self.node.image, self.kube_tag) = (other.image.clone(), other.node.image.clone(), other.kube_tag.clone());
+        self.image = other.image.clone();
+        self.node.image = other.node.image.clone();
+        self.kube_tag = other.kube_tag.clone();
         self
     }
 }
@@ -82,7 +84,8 @@ impl State {
 
     /// Fails if a new server for this master could not get the cluster's state.
     pub(super) fn check_restart(&self, slot: &Slot) -> Result<(), Error> {
-        let (peers, is_up) = (self.staying(std::slice::from_ref(&slot.id)).count(), slot.boot == Boot::Up);
+        let peers = self.staying(std::slice::from_ref(&slot.id)).count();
+        let is_up = slot.boot == Boot::Up;
         let has_peers = peers >= if is_up { MIN_MASTERS as usize - 1 } else { 1 };
         if self.lacks_etcd() || has_peers || (self.is_permanent(slot) && (slot.volume.is_some() || !is_up)) {
             return Ok(());
@@ -111,7 +114,9 @@ impl State {
             if self.head.initialized {
                 slot.remember(hold);
             }
-            (slot.machine, slot.operation, slot.boot) = (machine, self.head.operation.clone(), Boot::Waiting);
+            slot.machine = machine;
+            slot.operation = self.head.operation.clone();
+            slot.boot = Boot::Waiting;
         }
         self.head.settled_ms = None;
         Ok(())
@@ -149,7 +154,8 @@ impl State {
         self.restart(&slot.id, former.slot.machine.clone().with_release_of(release), None, now_ms)?;
         // The new options may be the cause. The next operation derives them from its labels again.
         if let Some((proven, config)) = self.config.as_mut().and_then(|config| Some((config.proven.take()?, config))) {
-            ((config.options, config.api_server), config.source) = (*proven, None);
+            (config.options, config.api_server) = *proven;
+            config.source = None;
         }
         let former = Former { fallbacks: former.fallbacks + 1, fallback_ms: now_ms.saturating_add(FALLBACK_MS), ..former };
         self.slots.entry(slot.id.clone()).and_modify(|slot| slot.former = Some(Box::new(former)));

@@ -103,7 +103,8 @@ impl Step<'_> {
         }
         self.save().await?;
         let has_dropped = self.drop_unbuilt_masters().await;
-        let (spec, rounds) = (self.spec_of(&self.state)?, self.state.head.upkeep.map_or(0, |upkeep| upkeep.rounds));
+        let spec = self.spec_of(&self.state)?;
+        let rounds = self.state.head.upkeep.map_or(0, |upkeep| upkeep.rounds);
         let inspection = Reconciler::new(&self.session, &self.cluster).repair(&self.owner, &spec, &self.state.ledger, self.now_ms).await;
         if rounds.is_multiple_of(RETRY_ROUNDS) {
             self.state.change(self.now_ms, &Vec::from_iter(inspection.missing.iter().cloned().map(Change::Retry)))?;
@@ -113,7 +114,8 @@ impl Step<'_> {
         if has_work || self.state.ledger.entries().any(|entry| entry.state == EntryState::Abandoned) {
             self.finish_work().await?;
         }
-        let (admitted, api) = (self.update_listener().await, self.ready_api().await);
+        let admitted = self.update_listener().await;
+        let api = self.ready_api().await;
         let mut updated = admitted.and(Box::pin(self.finish_stopped_restore(api.as_ref())).await);
         if let Some(api) = &api {
             updated = updated.and(Box::pin(update_objects(self.settings, api, &self.state, self.epoch)).await);

@@ -57,7 +57,8 @@ impl Spread {
 
     pub(super) fn vacate(&mut self, node: &Machine) {
         if let Some((_, staying, leaving)) = self.0.iter_mut().find(|(zone, ..)| node.zone() == Some(zone)) {
-            (*staying, *leaving) = (staying.saturating_sub(1), *leaving + 1);
+            *staying = staying.saturating_sub(1);
+            *leaving = *leaving + 1;
         }
     }
 
@@ -75,7 +76,8 @@ impl Spread {
         let Some((zone, staying, leaving)) = self.0.iter_mut().min_by_key(|(_, staying, leaving)| (*staying, *leaving == 0)) else {
             return machine;
         };
-        (*staying, *leaving) = (*staying + 1, leaving.saturating_sub(1));
+        *staying = *staying + 1;
+        *leaving = leaving.saturating_sub(1);
         machine.in_zone(zone, volume_zones)
     }
 }
@@ -98,7 +100,8 @@ impl Machine {
         for volume in [&mut self.node.boot_volume, &mut self.node.data_volume].into_iter().flatten() {
             volume.zone = volume_zones.contains(zone).then(|| zone.clone());
         }
-        (self.node.zone, self.is_spread) = (Some(zone.clone()), true);
+        self.node.zone = Some(zone.clone());
+        self.is_spread = true;
         self
     }
 }
@@ -112,7 +115,8 @@ pub(super) fn sort_for_removal(slots: &mut Vec<&Slot>) {
 /// Returns the nodes beyond their zone's share of the group.
 fn crowding<'a>(zones: &[String], slots: &[&'a Slot]) -> Vec<&'a Slot> {
     let Some(share) = slots.len().checked_div(zones.len()) else { return Vec::new() };
-    let (mut spare, mut crowding) = (slots.len() % zones.len(), Vec::new());
+    let mut spare = slots.len() % zones.len();
+    let mut crowding = Vec::new();
     for zone in zones {
         let mut beyond = slots.iter().copied().filter(|slot| slot.machine.zone() == Some(zone)).skip(share);
         if spare > 0 && beyond.next().is_some() {
@@ -141,7 +145,8 @@ impl State {
         let failed = self.slots.values().filter_map(|slot| {
             let role = Role::Server(slot.id.clone());
             let failure = self.ledger.failures().get(&role).filter(|_| self.ledger.has_given_up(&role))?;
-            let (zone, flavor) = (slot.machine.listed_zone()?.to_owned(), slot.machine.node.flavor.id.clone());
+            let zone = slot.machine.listed_zone()?.to_owned();
+            let flavor = slot.machine.node.flavor.id.clone();
             Some(Avoided { zone, flavor, until_ms: failure.at_ms.saturating_add(AVOID_MS) })
         });
         let mut seen = BTreeSet::new();

@@ -36,7 +36,8 @@ impl Harness {
         let registry = Registry::new(drivers::CATALOG)
             .with_provisioner("local", Arc::new(Local::new(client)))
             .with_connector("swarm", Arc::new(connector));
-        let (coe, driver) = ("swarm".to_owned(), "local".to_owned());
+        let coe = "swarm".to_owned();
+        let driver = "local".to_owned();
         Self { backend, registry, desired: DesiredCluster { id: Uuid::from_u128(7).into(), coe, driver, ..DesiredCluster::default() } }
     }
 
@@ -80,7 +81,8 @@ async fn lost_create_is_adopted_by_the_next_owner() {
 #[tokio::test]
 async fn a_removal_that_was_cut_short_is_completed_with_the_volumes() {
     let rig = Harness::new().await;
-    let (engine, mut desired) = (rig.engine(3).await, container());
+    let engine = rig.engine(3).await;
+    let mut desired = container();
     desired.spec.volumes = vec![Volume { mount_path: "/data".to_owned(), ..Volume::default() }];
     engine.create(&rig.mark(3), &desired).await.unwrap();
     rig.backend.play(silent());

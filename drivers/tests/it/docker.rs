@@ -120,7 +120,8 @@ async fn commands_are_executed() {
 #[tokio::test]
 async fn cluster_is_created_once() {
     let Some(registry) = registry().await else { return };
-    let (one, other) = (cluster(), cluster());
+    let one = cluster();
+    let other = cluster();
     let verdict = contract::provisioner(&registry, [&one, &other], IMAGE, fresh()).await;
     clean(&registry, &one).await;
     clean(&registry, &other).await;
@@ -184,7 +185,8 @@ async fn data_is_read_back_after_a_fail_over() {
     let engine = registry.connect(&desired, &made).unwrap();
     let id = Uuid::from_u128(fresh());
     let at = |path: &str, name: Option<&str>| {
-        let (mount_path, name) = (path.to_owned(), name.map(str::to_owned));
+        let mount_path = path.to_owned();
+        let name = name.map(str::to_owned);
         model::container::Volume { mount_path, name, ..Default::default() }
     };
     let spec = model::container::ContainerSpec {

@@ -94,7 +94,8 @@ async fn cluster_is_created_once_on_an_external_marathon() {
     let marathon = Some(drivers_marathon::Settings { servers: [("lab".to_owned(), server)].into() });
     let registry = drivers::registry(&Settings { marathon, ..Settings::default() }).unwrap();
     let desired = |number: u128| {
-        let (coe, driver) = ("mesos".to_owned(), drivers_marathon::NAME.to_owned());
+        let coe = "mesos".to_owned();
+        let driver = drivers_marathon::NAME.to_owned();
         DesiredCluster { id: Uuid::from_u128(number).into(), coe, driver, ..DesiredCluster::default() }
     };
     contract::provisioner(&registry, [&desired(7), &desired(8)], "busybox", 1 << 40).await.unwrap();
@@ -129,7 +130,9 @@ async fn every_node_reports_health() {
 #[tokio::test]
 async fn features_marathon_lacks_are_refused() {
     let rig = Harness::new().await;
-    let (engine, mark, id) = (rig.engine(), rig.mark(1, 1), container().id);
+    let engine = rig.engine();
+    let mark = rig.mark(1, 1);
+    let id = container().id;
     let answers = [
         engine.pause(&mark, id).await.map(drop),
         engine.unpause(&mark, id).await.map(drop),
@@ -148,7 +151,8 @@ fn container() -> DesiredContainer {
 #[tokio::test]
 async fn change_with_a_lost_response_is_adopted_not_repeated() {
     let rig = Harness::new().await;
-    let (engine, desired) = (rig.engine(), container());
+    let engine = rig.engine();
+    let desired = container();
     rig.backend.play(Script { lost: 100, ..Script::default() });
     let lost = engine.create(&rig.mark(3, 1), &desired).await;
     assert_eq!(lost.unwrap_err().class(), Class::Timeout);
@@ -173,7 +177,8 @@ async fn change_with_a_lost_response_is_adopted_not_repeated() {
 #[tokio::test]
 async fn deployment_lock_is_awaited_by_its_operation_and_forced_by_the_next() {
     let rig = Harness::new().await;
-    let (engine, desired) = (rig.engine(), container());
+    let engine = rig.engine();
+    let desired = container();
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
     // No machine takes it.
     rig.backend.meddle(|world| world.marathon.agents.values_mut().for_each(|well| *well = false));
@@ -190,7 +195,8 @@ async fn deployment_lock_is_awaited_by_its_operation_and_forced_by_the_next() {
 #[tokio::test]
 async fn newer_owners_changes_are_kept() {
     let rig = Harness::new().await;
-    let (engine, desired) = (rig.engine(), container());
+    let engine = rig.engine();
+    let desired = container();
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
     engine.start(&rig.mark(5, 2), desired.id).await.unwrap();
     let late = [
@@ -208,7 +214,8 @@ async fn newer_owners_changes_are_kept() {
 #[tokio::test]
 async fn a_foreign_app_of_our_id_is_left_alone() {
     let rig = Harness::new().await;
-    let (engine, desired) = (rig.engine(), container());
+    let engine = rig.engine();
+    let desired = container();
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
     let id = format!("/jeroboam/{}/container/{}", rig.desired.id, desired.id);
     put(&rig, &id, &json!({"labels": {}})).await;
@@ -262,7 +269,8 @@ fn now_ms() -> u64 {
 
 /// Turns on TLS with a certificate from this CA, and returns the backend's address.
 fn with_tls(backend: &Backend, authority: &CertificateAuthority) -> String {
-    let (names, valid) = (vec!["127.0.0.1".to_owned()], Duration::from_secs(3600));
+    let names = vec!["127.0.0.1".to_owned()];
+    let valid = Duration::from_secs(3600);
     let issued = authority.issue(&Request { name: "marathon".to_owned(), names, now_ms: now_ms(), valid }).unwrap();
     let tls = Tls { certificate: issued.certificate_pem, key: issued.key.pem().to_owned(), client_cas: String::new() };
     backend.listener().set_tls(&tls).unwrap();
@@ -271,10 +279,12 @@ fn with_tls(backend: &Backend, authority: &CertificateAuthority) -> String {
 
 #[tokio::test]
 async fn marathon_over_tls_needs_a_trusted_ca() {
-    let (mut rig, stranger) = (Harness::new().await, Harness::new().await);
+    let mut rig = Harness::new().await;
+    let stranger = Harness::new().await;
     let [own, strange] = ["own", "strange"].map(|name| CertificateAuthority::new(name, now_ms()).unwrap());
     rig.desired.access = Some(Access { authority: Some(own.certificate_pem().to_owned()), identity: Identity::Anonymous });
-    let (ours, theirs) = (with_tls(&rig.backend, &own), with_tls(&stranger.backend, &strange));
+    let ours = with_tls(&rig.backend, &own);
+    let theirs = with_tls(&stranger.backend, &strange);
 
     let error = rig.at(&theirs, &theirs).create(&rig.mark(1, 1), &container()).await.unwrap_err();
     assert!(error.class() == Class::Broken && error.to_string().contains("certificate"), "{error}");

@@ -98,9 +98,13 @@ async fn version(coe: &str, engines: &Engines, access: Access) -> Result<Option<
 
 #[tokio::test]
 async fn only_certificates_of_the_cluster_ca_are_accepted() {
-    let (vault, own, strange) = (Vault::new(), authority(), authority());
-    let (access, stranger) = (shown(&vault.holding(&own, None, false)), shown(&vault.holding(&strange, None, false)));
-    let (ours, theirs) = (Engines::start(&own, &[&own]).await, Engines::start(&strange, &[&own]).await);
+    let vault = Vault::new();
+    let own = authority();
+    let strange = authority();
+    let access = shown(&vault.holding(&own, None, false));
+    let stranger = shown(&vault.holding(&strange, None, false));
+    let ours = Engines::start(&own, &[&own]).await;
+    let theirs = Engines::start(&strange, &[&own]).await;
     for (coe, version_there) in [("swarm", "scripted"), ("swarm-mode", "scripted"), ("kubernetes", "v1.20.2")] {
         assert_eq!(version(coe, &ours, access.clone()).await.unwrap().as_deref(), Some(version_there), "{coe}");
         let nobody = Access { identity: Identity::Anonymous, ..access.clone() };
@@ -115,10 +119,14 @@ async fn only_certificates_of_the_cluster_ca_are_accepted() {
 
 #[tokio::test]
 async fn in_each_phase_of_a_rotation_the_engine_is_reached() {
-    let (vault, old, new) = (Vault::new(), authority(), authority());
-    let (before, after) = (Engines::start(&old, &[&old]).await, Engines::start(&new, &[&new]).await);
+    let vault = Vault::new();
+    let old = authority();
+    let new = authority();
+    let before = Engines::start(&old, &[&old]).await;
+    let after = Engines::start(&new, &[&new]).await;
     // Nodes switch to a certificate from the new CA one by one, and accept clients of both.
-    let (first, last) = (Engines::start(&old, &[&old, &new]).await, Engines::start(&new, &[&old, &new]).await);
+    let first = Engines::start(&old, &[&old, &new]).await;
+    let last = Engines::start(&new, &[&old, &new]).await;
     let reached =
         async |authorities: CertificateAuthorities, engines: &Engines| version("swarm", engines, shown(&authorities)).await.is_ok();
     let works = vault.holding(&old, Some(&new), false);
@@ -137,7 +145,9 @@ async fn in_each_phase_of_a_rotation_the_engine_is_reached() {
 
 #[tokio::test]
 async fn a_master_that_gets_the_ca_is_reached_until_it_gets_another() {
-    let (vault, old, new) = (Vault::new(), authority(), authority());
+    let vault = Vault::new();
+    let old = authority();
+    let new = authority();
     let engines = Engines::start(&old, &[&old]).await;
     let listener = &engines.kubernetes.listener;
     for (ca, reached) in [(&old, true), (&new, false)] {
@@ -148,7 +158,8 @@ async fn a_master_that_gets_the_ca_is_reached_until_it_gets_another() {
 
 #[tokio::test]
 async fn undecryptable_ca_reports_the_missing_key() {
-    let (vault, own) = (Vault::new(), authority());
+    let vault = Vault::new();
+    let own = authority();
     let cluster_secrets = ClusterSecrets { authorities: vault.encrypted(&own), ..vault.cluster_secrets.clone() };
     for (cluster_secrets, keyring, words) in [
         (Some(cluster_secrets.clone()), None, "secrets.key_file"),
@@ -165,7 +176,8 @@ async fn undecryptable_ca_reports_the_missing_key() {
 
 #[test]
 fn tls_secrets_are_not_shown() {
-    let (vault, own) = (Vault::new(), authority());
+    let vault = Vault::new();
+    let own = authority();
     let authorities = vault.holding(&own, None, false);
     let desired = DesiredCluster { access: Some(shown(&authorities)), authorities, ..DesiredCluster::default() };
     assert!(!format!("{desired:?}").contains("-----"), "{desired:?}");

@@ -127,10 +127,11 @@ async fn names_on_a_single_engine() -> CheckResult {
     let Some(swarm) = swarm().await else { return Ok(()) };
     for (created_version, label, resolves) in [(0, "true", false), (model::VERSION, "false", false), (model::VERSION, "", true)] {
         let mut cluster = DesiredCluster { coe: "swarm".to_owned(), driver: "heat".to_owned(), ..desired(NODE, 0) };
-        (cluster.spec.created_version, cluster.spec.labels) =
-            (created_version, [("container_network".to_owned(), label.to_owned())].into());
+        cluster.spec.created_version = created_version;
+        cluster.spec.labels = [("container_network".to_owned(), label.to_owned())].into();
         let engine = swarm.registry.connect(&cluster, &Provisioned { network: None, ..swarm.made.clone() }).map_err(said)?;
-        let (mark, ids) = (mark(&cluster), [(); 2].map(|()| Uuid::from_u128(fresh()).into()));
+        let mark = mark(&cluster);
+        let ids = [(); 2].map(|()| Uuid::from_u128(fresh()).into());
         for (name, id) in ["db", "web"].map(str::to_owned).into_iter().zip(ids) {
             let spec = ContainerSpec { name, image: GUEST.to_owned(), command: Some("sleep 600".to_owned()), ..ContainerSpec::default() };
             engine.create(&mark, &DesiredContainer { id, spec, ..DesiredContainer::default() }).await.map_err(said)?;

@@ -73,7 +73,8 @@ fn container() -> DesiredContainer {
 #[tokio::test]
 async fn change_with_a_lost_response_is_not_repeated() {
     let rig = Harness::new().await;
-    let (engine, desired) = (rig.engine(), container());
+    let engine = rig.engine();
+    let desired = container();
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
     rig.backend.play(Script { lost: 100, ..Script::default() });
     assert_eq!(engine.start(&rig.mark(3, 2), desired.id).await.unwrap_err().class(), Class::Timeout);
@@ -85,7 +86,8 @@ async fn change_with_a_lost_response_is_not_repeated() {
 #[tokio::test]
 async fn newer_owners_changes_are_kept() {
     let rig = Harness::new().await;
-    let (engine, desired) = (rig.engine(), container());
+    let engine = rig.engine();
+    let desired = container();
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
     engine.start(&rig.mark(5, 2), desired.id).await.unwrap();
     let late = [
@@ -101,7 +103,8 @@ async fn newer_owners_changes_are_kept() {
 #[tokio::test]
 async fn version_conflict_is_retried() {
     let rig = Harness::new().await;
-    let (engine, desired) = (rig.engine(), container());
+    let engine = rig.engine();
+    let desired = container();
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
     let mark = rig.mark(3, 2);
     let starts = futures::future::join_all((0..4).map(|_| engine.start(&mark, desired.id))).await;
@@ -115,7 +118,8 @@ async fn version_conflict_is_retried() {
 #[tokio::test]
 async fn volumes_are_removed_from_nodes_and_named_ones_refused() {
     let rig = Harness::new().await;
-    let (engine, mut desired) = (rig.engine(), container());
+    let engine = rig.engine();
+    let mut desired = container();
     desired.spec.volumes = vec![Volume { mount_path: "/data".to_owned(), ..Volume::default() }];
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
     // What the engine of a machine does with a task that comes there, and goes.

@@ -125,7 +125,8 @@ async fn a_trust_of_the_drivers_user_outlives_its_requester_and_gives_no_more_ri
         let user = cloud.user(name, "default", role, &format!("projects/{project}")).await;
         cloud.session(&user, "pw", Scope::Project(project.clone())).granted().await.unwrap()
     };
-    let (service, alice) = (log_in("service", "member", &project).await, log_in("alice", "member", &project).await);
+    let service = log_in("service", "member", &project).await;
+    let alice = log_in("alice", "member", &project).await;
     let delegate =
         async |trustee, requester: &Granted| trusts.delegate(trustee, "one", requester.secret.expose(), Some(&service.secret)).await;
     let delegated = delegate("cluster-0", &alice).await.unwrap();
@@ -133,7 +134,8 @@ async fn a_trust_of_the_drivers_user_outlives_its_requester_and_gives_no_more_ri
     let known = cloud.entrusted(&delegated, "one").await.unwrap();
     assert_eq!((&known.token.user.id, &known.token.project.as_ref().unwrap().id), (&delegated.trustee_user_id, &project));
 
-    let (reader, stranger) = (log_in("reader", "reader", &project).await, log_in("stranger", "member", &elsewhere).await);
+    let reader = log_in("reader", "reader", &project).await;
+    let stranger = log_in("stranger", "member", &elsewhere).await;
     for (trustee, requester, cause) in [
         ("cluster-1", reader, "lacks the role member"),
         ("cluster-2", stranger, "not scoped to"),

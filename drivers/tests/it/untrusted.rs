@@ -96,7 +96,8 @@ async fn error_messages_and_versions_are_cut() {
 #[tokio::test]
 async fn large_nodes_keep_their_health_and_too_many_are_an_error() {
     let fake = FakeKubernetes::start().unwrap();
-    let (engine, long) = (engine("kubernetes", &fake.listener), "é".repeat(550_000));
+    let engine = engine("kubernetes", &fake.listener);
+    let long = "é".repeat(550_000);
     fake.with(|api| api.set("/api/v1/nodes/a", json!({"status": {"nodeInfo": {"containerRuntimeVersion": long, "osImage": long}}})));
     let observed = engine.look().await.unwrap();
     assert_eq!((observed.health, observed.health_reason["a.Ready"].as_str()), (Some(Health::Unhealthy), "Unknown"));
@@ -119,7 +120,8 @@ async fn a_watch_that_ends_at_once_is_reopened_after_a_pause() {
         WATCHES.fetch_add(uri.contains("nodes?watch").into(), Relaxed);
         (200, if uri.contains("watch") { "" } else { "{}" }.to_owned(), String::new(), 0)
     });
-    let (mut hints, began) = (engine("kubernetes", &server).watch().unwrap().hints, tokio::time::Instant::now());
+    let mut hints = engine("kubernetes", &server).watch().unwrap().hints;
+    let began = tokio::time::Instant::now();
     while WATCHES.load(Relaxed) < 3 {
         assert!(tokio::time::timeout(Duration::from_millis(50), hints.next()).await.is_err() && began.elapsed().as_secs() < 60);
     }
@@ -152,7 +154,8 @@ async fn the_limit_of_a_frame_holds_on_an_upgraded_connection() {
     let engine = DockerEngine::new(Arc::new(Client::new(&format!("tcp://{}", listener.local_addr().unwrap())).unwrap()), None);
     let server = async {
         loop {
-            let (mut socket, mut head) = (listener.accept().await.unwrap().0, String::new());
+            let mut socket = listener.accept().await.unwrap().0;
+            let mut head = String::new();
             while !head.ends_with("\r\n\r\n") {
                 head.push(socket.read_u8().await.unwrap().into());
             }

@@ -50,7 +50,8 @@ async fn one_stream_carries_only_container_events_of_all_clusters() {
     let engine = engine(&backend.endpoint());
     assert_eq!(engine.watch().unwrap().endpoint, backend.endpoint());
     let mut hints = engine.watch().unwrap().hints;
-    let (one, other) = (hint(1, 11), hint(2, 12));
+    let one = hint(1, 11);
+    let other = hint(2, 12);
     let happens = async {
         while backend.listeners() == 0 {
             tokio::time::sleep(Duration::from_millis(5)).await;

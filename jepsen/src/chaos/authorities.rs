@@ -113,7 +113,8 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let mut summary = Summary::default();
     let title = format!("CA rotation with the owner killed in each phase, {} rotations per phase", plan.runs);
     let columns = ["rotation phase", "owners killed", "signed by old CA", "signed by new CA", "violations"];
-    let (mut table, mut coverage) = (Table::new(&title, &columns), Coverage::default());
+    let mut table = Table::new(&title, &columns);
+    let mut coverage = Coverage::default();
     let progress = Progress::new("authorities", PHASES.len() as u64 * plan.runs);
     for (place, (point, words)) in (0..).zip(PHASES) {
         let mut came = PhaseResult::default();
@@ -145,7 +146,8 @@ async fn rotate(
     let request = Request::change(Method::PATCH, format!("/v1/certificates/{bay}"), None, harness.rng.key());
     harness.api_client.with_retry_limit(RETRY_LIMIT).expect_success(&request, summary).await;
 
-    let (mut load, served) = (Load::default(), Shared::default());
+    let mut load = Load::default();
+    let served = Shared::default();
     load.add(client.clone().run(Arc::clone(&served), load.stop_signal()));
     if harness.cluster.exits(&victim, DIES).await? {
         came.killed += 1;
@@ -234,7 +236,8 @@ async fn judge(directory: &Path, served: &Served, (old, new): (&str, &str)) -> R
 /// Verifies the certificate against this CA with OpenSSL.
 async fn has_signed(directory: &Path, authority: &str, certificate: &str) -> Result<bool, Error> {
     let put = |name: &str, text: &str| files::write(&directory.join(name), text);
-    let (authority, certificate) = (put("authority.pem", authority)?, put("certificate.pem", certificate)?);
+    let authority = put("authority.pem", authority)?;
+    let certificate = put("certificate.pem", certificate)?;
     Ok(run_program(Path::new("openssl"), &["verify", "-CAfile", &authority, &certificate], COMMAND).await.is_ok())
 }
 
@@ -260,7 +263,8 @@ mod tests {
 
     #[test]
     fn each_phase_has_its_ca() {
-        let (busy, done) = ("UPDATE_IN_PROGRESS", "UPDATE_COMPLETE");
+        let busy = "UPDATE_IN_PROGRESS";
+        let done = "UPDATE_COMPLETE";
         let kept = |before: &str, shown: &str, by_new: bool, after: &str| {
             let served = Served { before: before.to_owned(), shown: shown.to_owned(), signed: String::new(), after: after.to_owned() };
             broken(&served, by_new, ("old", "new")).is_none()

@@ -147,7 +147,8 @@ fn changes(calls: &[Call]) -> Result<u64, String> {
         if caller.epoch > last.epoch {
             changes += 1;
         } else if caller.member != last.member {
-            let (member, epoch) = (caller.member, caller.epoch);
+            let member = caller.member;
+            let epoch = caller.epoch;
             return Err(format!(
                 "member {member} called {verb} in epoch {epoch} after member {} had called in epoch {}",
                 last.member, last.epoch
@@ -162,9 +163,11 @@ fn changes(calls: &[Call]) -> Result<u64, String> {
 fn judge(kinds: &[(&Kind, BTreeSet<String>)], window: &Window, minutes: u64, summary: &mut Summary) {
     let title = format!("backend calls for idle bays over {minutes} min");
     let mut table = Table::new(&title, &["backend", "driver", "coe", "bays", "calls per bay per minute", "calls", "owner changes"]);
-    let (mut least, mut members) = (u64::MAX, BTreeSet::new());
+    let mut least = u64::MAX;
+    let mut members = BTreeSet::new();
     for (kind, bays) in kinds {
-        let (mut asked, mut moved) = (BTreeMap::<&str, u64>::new(), 0);
+        let mut asked = BTreeMap::<&str, u64>::new();
+        let mut moved = 0;
         for bay in bays {
             let calls = window.calls.get(bay).map(Vec::as_slice).unwrap_or_default();
             least = least.min(calls.len() as u64);

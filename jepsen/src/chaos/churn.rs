@@ -151,7 +151,8 @@ pub(super) struct Sampler {
 
 impl Sampler {
     pub(super) fn start(harness: &Harness) -> Self {
-        let (statuses, mut load) = (Arc::default(), Load::default());
+        let statuses = Arc::default();
+        let mut load = Load::default();
         load.add(sample(Arc::clone(&statuses), harness.api_client.roster().clone(), load.stop_signal()));
         Self { statuses, load }
     }
@@ -264,14 +265,16 @@ impl Work {
         counts: &mut Counts,
     ) -> Result<(), Error> {
         let progress = Progress::new("churn", plan.changes);
-        let (mut last, mut since) = (0, Instant::now());
+        let mut last = 0;
+        let mut since = Instant::now();
         loop {
             let (owners, stale) = backend.look(|_, journal| (journal.changes_of_owner(), journal.stale_changes()));
             if owners >= plan.changes && (stale >= plan.stale || owners >= plan.changes * LONGEST) {
                 return Ok(());
             }
             if owners > last {
-                (last, since) = (owners, Instant::now());
+                last = owners;
+                since = Instant::now();
             } else if since.elapsed() > STUCK {
                 return Err(Error::late("the next owner change", STUCK));
             }

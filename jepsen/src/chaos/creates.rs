@@ -14,8 +14,8 @@ use crate::{
 impl Harness {
     /// Starts `rate` creates per second.
     pub(super) fn start_creates(&self, client: &ApiClient, prefix: &str, rate: u64) -> (Creates, Load) {
-        let (creates, mut load) =
-            (Creates::new(client.clone(), self.recorder.clone()).with_backpressure(self.backpressure), Load::default());
+        let creates = Creates::new(client.clone(), self.recorder.clone()).with_backpressure(self.backpressure);
+        let mut load = Load::default();
         creates.run(&mut load, prefix, rate, self.rng.fork("creates"));
         (creates, load)
     }

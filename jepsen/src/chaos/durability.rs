@@ -61,7 +61,8 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let api_client = harness.api_client.with_retry_limit(Duration::from_secs(90));
     let (creates, load) = harness.start_creates(&api_client, "durable", plan.rate);
     let progress = Progress::new("durability", plan.rounds);
-    let (mut rounds, fault) = (Vec::new(), if plan.power_loss { "cutting the power" } else { "kill -9 of all members" });
+    let mut rounds = Vec::new();
+    let fault = if plan.power_loss { "cutting the power" } else { "kill -9 of all members" };
     for number in 0..plan.rounds {
         progress.at(number, &format!("waiting for a log purge, then {fault}"));
         rounds.push(round(&mut harness, disk.as_ref()).await?);
@@ -138,8 +139,9 @@ async fn judge(harness: &mut Harness, rounds: &[Round], plan: Plan) -> Result<Su
         if plan.power_loss { "power loss of all members right after a purge" } else { "kill -9 of all members right after a purge" },
         &["rounds", "snapshots seen", "signal spread ms", "worst recovery ms", "acknowledged", "lost", "duplicated", "failed"],
     );
-    let (snapshots, spread, recovery) =
-        (rounds.iter().filter(|one| one.snapshot).count(), worst(|one| one.struck_after), worst(|one| one.back_after));
+    let snapshots = rounds.iter().filter(|one| one.snapshot).count();
+    let spread = worst(|one| one.struck_after);
+    let recovery = worst(|one| one.back_after);
     table.values(&[&rounds.len(), &snapshots, &spread, &recovery, &report.acknowledged, &report.lost, &report.twice, &report.failed()]);
     summary.table(table);
     Ok(summary)

@@ -196,10 +196,13 @@ impl Campaign<'_> {
         self.goals(&gaps, &mut summary);
         summary.coverage(self.kind.name, self.coverage(trials, &operations));
         let cell = |value: u64| format!("{:.0}", millis(value));
-        let (median, worst, restart) = (cell(quantile(&gaps, 50)), cell(quantile(&gaps, 100)), cell(at_restart));
+        let median = cell(quantile(&gaps, 50));
+        let worst = cell(quantile(&gaps, 100));
+        let restart = cell(at_restart);
         let terms = trials.iter().filter(|one| one.new_term).count();
         let owner = trials.iter().filter_map(|one| one.owned_again).max().map_or("-".to_owned(), cell);
-        let (name, sets::Report { acknowledged, lost, twice, .. }) = (self.kind.name, &report);
+        let name = self.kind.name;
+        let sets::Report { acknowledged, lost, twice, .. } = &report;
         table.values(&[&name, &trials.len(), &terms, &median, &worst, &restart, &owner, acknowledged, lost, twice, &report.failed()]);
         Ok(summary)
     }

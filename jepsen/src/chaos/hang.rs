@@ -61,7 +61,8 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     // The first wave hits cold members and would skew the comparison.
     progress.at(0, "warm-up wave");
     wave(&mut harness, &backend, (&model, 0), "warm-", plan.bays.div_ceil(5)).await?;
-    let (mut shares, mut hung) = (Shares::default(), 0);
+    let mut shares = Shares::default();
+    let mut hung = 0;
     for round in 0..plan.rounds {
         let mut waves = Vec::new();
         for (place, hanging) in [0, HANGING, HANGING, 0].into_iter().enumerate() {
@@ -148,7 +149,8 @@ struct Wave {
 
 async fn wave(harness: &mut Harness, backend: &Backend, (model, hanging): (&str, u64), prefix: &str, bays: usize) -> Result<Wave, Error> {
     backend.play(script(hanging));
-    let (before, started) = (harness.cluster.cpu()?, Instant::now());
+    let before = harness.cluster.cpu()?;
+    let started = Instant::now();
     let uuids = create_all(&harness.api_client, &mut harness.rng, model, prefix, bays).await?;
     let silent = script(HANGING);
     let hangs = |uuid: &&String| silent.hangs(uuid);
@@ -156,7 +158,8 @@ async fn wave(harness: &mut Harness, backend: &Backend, (model, hanging): (&str,
     let answered: BTreeSet<&String> = uuids.iter().filter(|uuid| !hangs(uuid)).collect();
     all_complete(harness, backend, &answered).await?;
     let count = number(answered.len());
-    let (took, spent) = (started.elapsed(), harness.cluster.cpu()?.saturating_sub(before));
+    let took = started.elapsed();
+    let spent = harness.cluster.cpu()?.saturating_sub(before);
     backend.play(script(0));
     remove_all(harness, backend, &uuids).await?;
     Ok(Wave { rate: count / took.as_secs_f64(), hanging: hung, cpu_ms: spent.as_secs_f64() * 1e3 / count })
@@ -188,7 +191,8 @@ pub(super) async fn create_all(
     let requests: Vec<_> = (0..bays).map(|number| bay::create(&format!("{prefix}{number}"), model, rng.key())).collect();
     let api_client = api_client.with_retry_limit(RETRY_LIMIT);
     let mut answers = stream::iter(requests.iter().rev()).map(|request| api_client.send(request)).buffer_unordered(CLIENTS);
-    let (mut uuids, mut other) = (Vec::new(), None);
+    let mut uuids = Vec::new();
+    let mut other = None;
     while let Some(answer) = answers.next().await {
         match answer {
             Answer::Done(reply) => uuids.extend(baymodel::uuid(&reply).map(str::to_owned)),

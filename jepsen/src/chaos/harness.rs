@@ -97,7 +97,9 @@ impl Options {
     /// Describes `size` members in a directory called `name`. The keys of these options override `tuning`.
     pub fn members(&self, name: &str, size: usize, tuning: &[(&str, &str)]) -> Settings {
         let tuning = tuning.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).chain(self.tuning.clone()).collect();
-        let (binary, directory, token) = (self.binary.clone(), self.directory.join(name), self.token.clone());
+        let binary = self.binary.clone();
+        let directory = self.directory.join(name);
+        let token = self.token.clone();
         Settings { binary, directory, size, tuning, token, ..Settings::default() }
     }
 
@@ -251,7 +253,8 @@ impl Harness {
 
     /// Compares the members' digests at one index. If they do not converge, the error has each member's last response.
     pub(super) async fn replicas(&self) -> Result<Vec<Finding>, Error> {
-        let (members, mut states) = (self.api_client.roster().all(), Vec::new());
+        let members = self.api_client.roster().all();
+        let mut states = Vec::new();
         let compare = async || {
             let responses = futures::future::join_all(members.iter().map(admin::replica)).await;
             let describe = |replica: &replicas::Replica| format!("{} is at {}", replica.member, replica.applied);

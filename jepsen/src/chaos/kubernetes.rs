@@ -109,7 +109,8 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let mut run = Run { harness: &mut harness, server, api_client, bay: String::new(), plan, kills: 0, table };
     let mut summary = Summary::default();
     let outcome = run.phases(&mut summary).await;
-    let (kills, table) = (run.kills, run.table);
+    let kills = run.kills;
+    let table = run.table;
     outcome?;
     summary.table(table);
     summary.coverage("kubernetes", Coverage::default().with("owners killed", kills, 3 * plan.kills));
@@ -245,8 +246,10 @@ impl Run<'_> {
 
     /// Returns whether the server has the pod's new label, and the service's new port instead of the old one.
     async fn is_changed(&self) -> Result<bool, Error> {
-        let (pod, service) = (self.on_server("pods/pod-0").await?, self.on_server("services/service-0").await?);
-        let (size, ports) = (REPLICAS.1.to_string(), &service["spec"]["ports"]);
+        let pod = self.on_server("pods/pod-0").await?;
+        let service = self.on_server("services/service-0").await?;
+        let size = REPLICAS.1.to_string();
+        let ports = &service["spec"]["ports"];
         Ok(pod["metadata"]["labels"]["size"] == size && ports[0]["port"] == PORT + REPLICAS.1 && ports[1].is_null())
     }
 

@@ -194,7 +194,9 @@ async fn judge(harness: &mut Harness, done: &[StepResult], steps: usize) -> Resu
         table.values(&[&format!("{:?}", one.step), &one.words, &took, &gap]);
     }
     summary.table(table);
-    let (sets::Report { acknowledged, lost, twice, .. }, failed, members) = (&report, report.failed(), harness.cluster.names().len());
+    let sets::Report { acknowledged, lost, twice, .. } = &report;
+    let failed = report.failed();
+    let members = harness.cluster.names().len();
     summary
         .note(format!("acknowledged {acknowledged}, lost {lost}, duplicated {twice}, failed {failed}; digests equal on {members} members"));
     let snapshots = done.iter().filter(|one| BY_SNAPSHOT.contains(&one.step) && one.snapshot).count() as u64;

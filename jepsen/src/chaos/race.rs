@@ -158,7 +158,8 @@ async fn one(
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
         let names = (0..BAYS / CLIENTS).map(|number| format!("{prefix}{client}-{number}")).collect();
-        let (api_client, rng) = (harness.api_client.with_retry_limit(RETRY_LIMIT), harness.rng.fork(&format!("{prefix}{client}")));
+        let api_client = harness.api_client.with_retry_limit(RETRY_LIMIT);
+        let rng = harness.rng.fork(&format!("{prefix}{client}"));
         clients.spawn(create(api_client, told.clone(), model.to_owned(), names, rng));
     }
     let enough = async { told.subscribe().wait_for(|uuids| uuids.len() >= AFTER).await.map(|uuids| uuids.clone()).ok() };

@@ -167,7 +167,9 @@ impl Work {
         }
         outside::networks_exist(backend, plan.bays, SETTLE_LIMIT).await?;
         let api_client = harness.api_client.with_attempt(ATTEMPT).with_retry_limit(RETRY_LIMIT);
-        let (mut load, mut watch, ledger) = (Load::default(), Load::default(), Ledger::default());
+        let mut load = Load::default();
+        let mut watch = Load::default();
+        let ledger = Ledger::default();
         let mut containers = Vec::new();
         for bay in &bays {
             let clients = Containers::new(api_client.clone(), Arc::clone(&harness.recorder), bay, "scripted:1");

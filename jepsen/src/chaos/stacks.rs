@@ -79,7 +79,8 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     run.heal(&mut summary).await?;
     run.groups(&mut summary).await?;
     run.delete(&mut summary).await?;
-    let (kills, statuses) = (run.kills, seen.stop().await);
+    let kills = run.kills;
+    let statuses = seen.stop().await;
     summary.table(run.table);
     summary.findings(statuses.findings(), &[]);
     let coverage = Coverage::default().with("owners killed", kills, 4 * plan.kills).with("status samples", statuses.seen(), 5 * kills);
@@ -120,7 +121,8 @@ impl Run<'_> {
         let (began, _) = self.ask(&requests, summary).await;
         let complete = self.kill_until("UPDATE_COMPLETE").await?;
         let right = self.right(summary, "exactly the named nodes are gone", |cluster, now| {
-            let (before, named) = (before.get(cluster), named.get(cluster));
+            let before = before.get(cluster);
+            let named = named.get(cluster);
             before.zip(named).is_some_and(|(before, named)| *now == before.difference(named).cloned().collect())
         });
         self.row("resize with named nodes", (complete, right), began, summary);
@@ -178,7 +180,8 @@ impl Run<'_> {
         let before = self.before();
         for (phase, more) in [("add a node group", 1), ("delete the node group", 0)] {
             let request = |cluster: &String| {
-                let (path, key) = (format!("/v1/clusters/{cluster}/nodegroups"), self.harness.rng.key());
+                let path = format!("/v1/clusters/{cluster}/nodegroups");
+                let key = self.harness.rng.key();
                 let pool = json!({"name": "pool", "node_count": 1});
                 let request = match more {
                     0 => Request::change(Method::DELETE, format!("{path}/pool"), None, key),

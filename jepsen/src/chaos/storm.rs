@@ -132,14 +132,16 @@ async fn all_periods(harness: &Harness, backend: &Backend, plan: Plan) -> Result
 }
 
 async fn counts(harness: &Harness, backend: &Backend) -> Result<Counts, Error> {
-    let (at, changes) = (harness.recorder.clock().now(), backend.health_changes());
+    let at = harness.recorder.clock().now();
+    let changes = backend.health_changes();
     let mut counts = Counts { at, changes, ..Counts::default() };
     for member in harness.api_client.roster().all() {
         let [entries, reported] = admin::counters(&member, ["conductor_reports_total", "conductor_reported_clusters_total"]).await?;
         counts.entries += entries;
         counts.reported += reported;
         let status = admin::status(&member).await?;
-        (counts.applied, counts.term) = (counts.applied.max(status.applied), counts.term.max(status.term));
+        counts.applied = counts.applied.max(status.applied);
+        counts.term = counts.term.max(status.term);
     }
     Ok(counts)
 }
@@ -200,10 +202,12 @@ fn table(intensity: Intensity, periods: &[&Period]) -> Table {
 /// Adds both tables and checks the targets.
 fn judge(periods: &[Period], targets: bool, summary: &mut Summary) {
     let of = |intensity: Intensity| periods.iter().filter(|spell| spell.intensity == intensity).collect::<Vec<_>>();
-    let (calm, storm) = (of(CALM), of(STORM));
+    let calm = of(CALM);
+    let storm = of(STORM);
     summary.table(table(CALM, &calm));
     summary.table(table(STORM, &storm));
-    let (before, then) = (median(&calm, 99), median(&storm, 99));
+    let before = median(&calm, 99);
+    let then = median(&storm, 99);
     let ratio = millis(then) / millis(before.max(1));
     let words = format!("commit p99: storm {} ms, calm {} ms, ratio {ratio:.2}, target {GOAL:.0}", shown(then), shown(before));
     summary.note(&words);

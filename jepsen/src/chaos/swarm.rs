@@ -63,7 +63,9 @@ pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
     let progress = Progress::new("swarm", 6);
     let mut run = Run { harness: &mut harness, api_client, bay: String::new(), progress, phases: 0, table };
     let outcome = run.all(&plan.machines, &options.image, &mut summary).await;
-    let (bay, phases, table) = (run.bay, run.phases, run.table);
+    let bay = run.bay;
+    let phases = run.phases;
+    let table = run.table;
     docker::sweep(&bay).await?;
     outcome?;
     summary.table(table);
@@ -110,7 +112,8 @@ impl Run<'_> {
         let request = cluster::template(fields, self.harness.rng.key());
         let Some(model) = self.api_client.expect_created(&request, summary).await else { return Ok(false) };
         let fields = json!({"name": "swarm", "cluster_template_id": model, "node_count": 1, "master_count": 1});
-        let (began, request) = (Instant::now(), cluster::create(fields, self.harness.rng.key()));
+        let began = Instant::now();
+        let request = cluster::create(fields, self.harness.rng.key());
         let Some(bay) = self.api_client.expect_created(&request, summary).await else { return Ok(false) };
         self.bay = bay;
         self.wait_until_idle("CREATE_COMPLETE", summary).await?;
@@ -178,7 +181,8 @@ impl Run<'_> {
     /// Returns a problem unless the bay is unhealthy and the swarm also reports this machine as down.
     async fn unseen(&self, victim: &str) -> Result<Option<String>, Error> {
         let shown = self.shown().await?;
-        let (rows, health) = (nodes(&shown).await?, cluster::text(&shown, "health_status"));
+        let rows = nodes(&shown).await?;
+        let health = cluster::text(&shown, "health_status");
         let right = health == "UNHEALTHY" && rows.contains(&format!("{victim} Down"));
         Ok((!right).then(|| format!("the API reports the bay as {health}, the swarm has {rows:?}")))
     }
@@ -205,7 +209,8 @@ impl Run<'_> {
 
     /// Describes the bay's remaining resources on this host.
     async fn left(&self) -> Result<Option<String>, Error> {
-        let (machines, volumes) = (docker::machines(&self.bay).await?, docker::volumes(&self.bay).await?);
+        let machines = docker::machines(&self.bay).await?;
+        let volumes = docker::volumes(&self.bay).await?;
         let networks = docker::networks(&self.bay).await?;
         let left = !(machines.is_empty() && volumes.is_empty() && networks.is_empty());
         Ok(left.then(|| format!("the deleted bay leaked machines {machines:?}, volumes {volumes:?}, networks {networks:?}")))
@@ -222,7 +227,8 @@ impl Run<'_> {
         let shown = self.shown().await?;
         let rows = nodes(&shown).await?;
         let swarm: BTreeSet<String> = rows.iter().filter_map(|row| row.strip_suffix(" Ready")).map(str::to_owned).collect();
-        let (told, health) = (ready(&shown), cluster::text(&shown, "health_status"));
+        let told = ready(&shown);
+        let health = cluster::text(&shown, "health_status");
         let right = here.len() == count && rows.len() == count && swarm == here && told == here && health == "HEALTHY";
         Ok((!right).then(|| format!("this host runs {here:?}, the swarm has {rows:?}, the API reports {told:?} and {health}")))
     }

@@ -94,7 +94,8 @@ fn writes(number: u64, word: &str) -> String {
 }
 
 async fn round(harness: &mut Harness, client: &Client<'_>, number: u64, found: &mut Found, summary: &mut Summary) -> Result<(), Error> {
-    let (word, shared) = (harness.rng.key(), json!({"mount_path": "/shared", "name": "shared"}));
+    let word = harness.rng.key();
+    let shared = json!({"mount_path": "/shared", "name": "shared"});
     let wish = (writes(number, &word), json!([{"mount_path": "/own"}, shared]));
     let Some(writer) = client.begin(&format!("writer-{number}"), wish, &mut harness.rng, summary).await else { return Ok(()) };
     client.says(&writer, "written", summary).await;
@@ -132,7 +133,8 @@ impl Client<'_> {
     /// Waits for a container to print `words`. A timeout is a violation.
     async fn says(&self, uuid: &str, words: &str, summary: &mut Summary) -> bool {
         let request = Request::get(format!("/v1/containers/{uuid}/logs"));
-        let (began, mut last) = (Instant::now(), String::new());
+        let began = Instant::now();
+        let mut last = String::new();
         while began.elapsed() < SAID {
             let Some(reply) = self.api_client.expect_success(&request, summary).await else { return false };
             last = reply.body.get("output").and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -152,7 +154,8 @@ async fn remove(harness: &mut Harness, bay: &str, summary: &mut Summary) -> Resu
     harness.api_client.expect_success(&request, summary).await;
     let gone = async || Ok(outside::list(harness.api_client.roster()).await.is_some_and(|bays| bays.all.is_empty()));
     Wait::every_ms(200, GONE).until("the bay to be deleted", gone).await?;
-    let (volumes, networks) = (docker::volumes(bay).await?, docker::networks(bay).await?);
+    let volumes = docker::volumes(bay).await?;
+    let networks = docker::networks(bay).await?;
     if !(volumes.is_empty() && networks.is_empty()) {
         summary.finding(format!("the deleted bay leaked volumes {volumes:?} and networks {networks:?}"));
     }

@@ -51,7 +51,8 @@ struct ResourceHistory {
 pub fn check(calls: &[Call], fence: bool) -> Report {
     let mut changes: Vec<&Call> = calls.iter().filter(|call| call.changes && call.judged.is_some()).collect();
     changes.sort_by_key(|call| call.judged);
-    let (mut report, mut past) = (Report::default(), ResourceHistory::default());
+    let mut report = Report::default();
+    let mut past = ResourceHistory::default();
     for call in changes {
         report.changes += 1;
         report.stale_attempted += u64::from(call.stale());

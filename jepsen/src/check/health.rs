@@ -53,7 +53,8 @@ impl PermittedLoss {
 
 /// Returns one finding for each member that reported "healthy" without an acknowledged create.
 pub fn check(operations: &[Operation], samples: &[Sample], permitted: &[PermittedLoss]) -> Vec<Finding> {
-    let (mut findings, mut reported) = (Vec::new(), BTreeSet::new());
+    let mut findings = Vec::new();
+    let mut reported = BTreeSet::new();
     for sample in samples {
         let excused = |create: &Operation| permitted.iter().any(|loss| loss.from <= sample.taken.end && loss.covers(create));
         let acknowledged = operations.iter().filter(|one| one.outcome == Outcome::Ok).filter_map(|one| Some((one.created()?, one)));

@@ -282,7 +282,8 @@ fn shown(one: &Operation) -> Option<(u64, u64)> {
 
 /// Pairs each operation with the highest `mark` of those that ended before it began, and the line of that end.
 fn with_floors(operations: &[Operation], mark: impl Fn(&Operation) -> Option<u64>) -> Vec<(&Operation, (u64, u64))> {
-    let (mut ended, mut floor) = (operations.iter().sorted_by_key(|one| one.complete).peekable(), (0, 0));
+    let mut ended = operations.iter().sorted_by_key(|one| one.complete).peekable();
+    let mut floor = (0, 0);
     let floors = operations.iter().map(|one| {
         while let Some(before) = ended.next_if(|before| before.complete < one.invoke) {
             floor = floor.max((mark(before).unwrap_or(0), before.complete));

@@ -199,7 +199,8 @@ fn walk(steps: &[Step]) -> Walked {
             let possible = current.iter().map(|one| one.value).sorted_unstable().dedup().take(8).collect();
             return Walked::Impossible { at: line / 2, possible };
         }
-        (most, current) = (most.max(after.len()), after);
+        most = most.max(after.len());
+        current = after;
         if most > MOST_CONFIGURATIONS {
             return Walked::GivenUp;
         }
@@ -229,7 +230,9 @@ impl Pending {
 
     /// Frees a slot. Returns every configuration in which its operation is linearized, with its bit cleared.
     fn end(&mut self, slot: usize, current: &Set) -> Set {
-        let (bit, mut after, mut seen) = (1 << slot, Set::default(), Set::default());
+        let bit = 1 << slot;
+        let mut after = Set::default();
+        let mut seen = Set::default();
         let mut open: Vec<Configuration> = current.iter().copied().collect();
         while let Some(one) = open.pop() {
             if one.done & bit != 0 {

@@ -50,7 +50,8 @@ pub fn check(operations: &[Operation], lists: &BTreeMap<String, Vec<Listed>>) ->
             Outcome::Unknown => report.unknown += 1,
         }
     }
-    let (mut lost, mut twice) = (BTreeSet::new(), BTreeSet::new());
+    let mut lost = BTreeSet::new();
+    let mut twice = BTreeSet::new();
     for (member, list) in lists {
         let listed = list.iter().map(|one| (one.name.as_str(), one.uuid.as_str())).into_group_map();
         for (name, one) in &asked {

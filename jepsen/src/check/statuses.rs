@@ -106,7 +106,8 @@ fn rank(status: &str) -> u8 {
 }
 
 fn follows(before: &str, now: &str) -> bool {
-    let (from, to) = (rank(before), rank(now));
+    let from = rank(before);
+    let to = rank(now);
     // Updates and deletions may be tried again; a creation has one outcome.
     from < to || (from == to && matches!(from, 2 | 3))
 }
@@ -143,7 +144,8 @@ mod tests {
             }
             (seen.findings().len(), seen.updates())
         };
-        let (made, done) = (("CREATE_COMPLETE", [].as_slice()), ("UPDATE_COMPLETE", [].as_slice()));
+        let made = ("CREATE_COMPLETE", [].as_slice());
+        let done = ("UPDATE_COMPLETE", [].as_slice());
         let first: (&str, &[&str]) = (UPDATING, &["u1"]);
         assert_eq!(told(&[made, first, first, done, (UPDATING, &["u1", "u2"]), done]), (0, 2));
         assert_eq!(told(&[made, first, done, first]), (1, 1));

@@ -241,8 +241,11 @@ impl World {
 
 /// A journal entry: a completed change of member 1 in cluster `c`, with one operation per epoch.
 pub(crate) fn call(place: u64, key: &str, epoch: u64, fence: u64, outcome: Outcome) -> Call {
-    let (cluster, operation) = ("c".into(), Some(format!("o{epoch}").as_str().into()));
+    let cluster = "c".into();
+    let operation = Some(format!("o{epoch}").as_str().into());
     let caller = Some(Caller { member: 1, incarnation: 1, cluster, epoch, operation, step: "s".into() });
-    let (judged, answered, verb) = (Some(place), Some(place), "container.create");
+    let judged = Some(place);
+    let answered = Some(place);
+    let verb = "container.create";
     Call { arrival: place, at: place, judged, answered, caller, verb, changes: true, key: key.into(), fence, outcome }
 }

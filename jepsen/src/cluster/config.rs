@@ -105,7 +105,8 @@ impl Cluster {
     /// Prepares a second process with a member's certificate and used join token, as on a cloned host. Clients do not learn of it.
     pub fn duplicate(&mut self, name: &str, host: Placement) -> Result<Member, Error> {
         let original = self.find(name)?;
-        let (number, file) = (original.number, original.directory.join("token"));
+        let number = original.number;
+        let file = original.directory.join("token");
         let token = fs::read_to_string(&file).map_err(Error::file("read", &file))?;
         let name = format!("{name}-clone");
         let tls = copy_files(&original.tls_dir(), &self.pki().join(&name), &[&CERTIFICATE_FILES[..], &SHARED_FILES].concat())?;

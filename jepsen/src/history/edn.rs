@@ -20,7 +20,8 @@ pub(super) fn line(Event { index, time, line }: &Event) -> String {
     let [revision, expect, served] = [line.revision, line.expect, line.served].map(|number| number.map(|number| number.to_string()));
     let optional = [("node", node), ("revision", revision), ("expect", expect), ("served", served), ("error", error)];
     let optional: String = optional.into_iter().filter_map(|(name, value)| Some(format!(" :{name} {}", value?))).collect();
-    let (kind, f) = (keyword(line.kind), keyword(line.f));
+    let kind = keyword(line.kind);
+    let f = keyword(line.f);
     format!("{{:index {index} :time {time} :type {kind} :process {process} :f {f} :value {value}{optional}}}")
 }
 

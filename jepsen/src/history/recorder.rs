@@ -115,7 +115,8 @@ impl Inner {
 
 /// Reads a `history.jsonl` back. A torn last line (the harness was killed) is left out.
 pub fn load(path: &Path) -> Result<Vec<Event>, Error> {
-    let (text, mut events) = (files::read(path)?, Vec::new());
+    let text = files::read(path)?;
+    let mut events = Vec::new();
     for (line, json) in (1..).zip(text.lines()) {
         match serde_json::from_str(json) {
             Ok(event) => events.push(event),

@@ -47,9 +47,11 @@ pub enum FileKind {
 impl FileKind {
     /// The kind of a path relative to the data directory; `None` for lock files and RocksDB's diagnostic output.
     fn of(path: &Path) -> Option<Self> {
-        let (top, name) = (path.iter().next()?.to_str()?, path.file_name()?.to_str()?);
+        let top = path.iter().next()?.to_str()?;
+        let name = path.file_name()?.to_str()?;
         let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
-        let (log, state) = (top == "log", top.starts_with("state-"));
+        let log = top == "log";
+        let state = top.starts_with("state-");
         Some(match (name.split(['-', '.']).next()?, extension) {
             ("LOCK" | "LOG", _) => return None,
             (_, "listing") => Self::SnapshotListing,

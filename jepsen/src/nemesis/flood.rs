@@ -67,9 +67,11 @@ impl Flood {
         let address = address.parse().map_err(|error| Error::Setup(format!("cannot flood {address}: {error}")))?;
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.map_err(|error| Error::Setup(format!("failed to start the flood's thread: {error}")))?;
-        let (states, started) = (Arc::<Mutex<BTreeMap<_, _>>>::default(), Instant::now());
+        let states = Arc::<Mutex<BTreeMap<_, _>>>::default();
+        let started = Instant::now();
         for number in 0..count {
-            let (request, states) = (Arc::clone(&request), Arc::clone(&states));
+            let request = Arc::clone(&request);
+            let states = Arc::clone(&states);
             runtime.spawn(async move {
                 let set = |state| lock(&states).insert(number, state);
                 sleep_until(started + INTERVAL * number).await;
@@ -131,7 +133,8 @@ mod tests {
         let flood = Flood::start(&listener.local_addr().unwrap().to_string(), 3).unwrap();
         let expected = BTreeMap::from([(State::Waiting, 1), (State::Answered(429), 1), (State::Closed, 1)]);
         let serve = async {
-            let (_held, (mut refused, _)) = (listener.accept().await.unwrap(), listener.accept().await.unwrap());
+            let _held = listener.accept().await.unwrap();
+            let (mut refused, _) = listener.accept().await.unwrap();
             refused.write_all(b"HTTP/1.1 429 Too Many Requests\r\n\r\n").await.unwrap();
             drop(listener.accept().await.unwrap());
             while flood.states() != expected {

@@ -174,7 +174,8 @@ impl Injector {
         let mut fault = FaultRecord::new(spec, victims, 0);
         fault.began = self.recorder.nemesis(Verb::Break, &fault.label());
         if let Some(impairment) = spec.impairment() {
-            let (mut inside, mut outside) = (Vec::new(), Vec::new());
+            let mut inside = Vec::new();
+            let mut outside = Vec::new();
             for member in cluster.members() {
                 let side = if fault.hits(&member.endpoint.name) { &mut inside } else { &mut outside };
                 side.push(self.testbed.host_of(member)?.address);
@@ -246,19 +247,23 @@ impl Injector {
     pub async fn end(&mut self, cluster: &mut Cluster, FaultId(id): FaultId) -> Result<(), Error> {
         self.collect_exits(cluster).await?;
         let Some(mut fault) = self.faults.get(usize::from(id)).filter(|fault| fault.ended.is_none()).cloned() else { return Ok(()) };
-        let (mut count, mut counted) = (0, "");
+        let mut count = 0;
+        let mut counted = "";
         if fault.spec.impairment().is_some() {
             if fault.rules_enabled {
                 self.testbed.network.set_enabled(id, false).await?;
             }
-            (count, counted) = (self.testbed.network.affected_packets(id).await?, "packets");
+            count = self.testbed.network.affected_packets(id).await?;
+            counted = "packets";
         } else if let Some(flood) = self.floods.remove(&id) {
-            (count, counted) = (flood.connected(), "requests");
+            count = flood.connected();
+            counted = "requests";
         } else {
             // A victim may have been removed from the group meanwhile.
             for member in cluster.members().iter_mut().filter(|member| fault.hits(&member.endpoint.name)) {
                 if let Some((calls, name)) = self.heal(id, fault.spec, member)? {
-                    (count, counted) = (count + calls, name);
+                    count = count + calls;
+                    counted = name;
                 }
             }
         }

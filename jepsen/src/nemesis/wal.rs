@@ -14,7 +14,8 @@ const LENGTH_OFFSET: usize = 4;
 /// of records from there to the end of the file, or `None` if the block holds no complete record.
 pub fn corrupt_record_length(wal: &mut [u8]) -> Option<(usize, usize)> {
     let block = wal.len().checked_sub(1)? / BLOCK * BLOCK;
-    let (mut next, mut records) = (block, 0);
+    let mut next = block;
+    let mut records = 0;
     while let Some(&[low, high]) = wal.get(next + LENGTH_OFFSET..next + LENGTH_OFFSET + 2) {
         next += HEADER + usize::from(u16::from_le_bytes([low, high]));
         records += usize::from(next <= wal.len());

@@ -165,7 +165,9 @@ impl Endpoint {
 
     /// Fetches all pages of a collection. Returns the rows, and the lowest log index at which a page was served.
     pub(super) async fn list<T: DeserializeOwned>(&self, collection: &str) -> Result<(Vec<T>, u64), Error> {
-        let (mut rows, mut served, mut marker) = (Vec::new(), u64::MAX, String::new());
+        let mut rows = Vec::new();
+        let mut served = u64::MAX;
+        let mut marker = String::new();
         loop {
             let request = Request::get(format!("/v1/{collection}?limit={PAGE}{marker}"));
             let reply = self.ask(&request, PAGE_LIMIT).await?;

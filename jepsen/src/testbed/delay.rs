@@ -35,7 +35,8 @@ pub(super) struct DelayQueue {
 impl DelayQueue {
     pub(super) fn open(number: u16, delay: Duration) -> Result<Self, Error> {
         let queue = bind(number).map_err(|error| Error::Setup(format!("cannot bind NFQUEUE {number}: {error}")))?;
-        let (delayed, mut task) = (Arc::default(), JoinSet::new());
+        let delayed = Arc::default();
+        let mut task = JoinSet::new();
         task.spawn(forward(queue, delay, Arc::clone(&delayed)));
         Ok(Self { delayed, task })
     }

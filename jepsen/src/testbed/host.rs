@@ -71,7 +71,9 @@ impl Host {
     ///
     /// The kernel keeps retransmitting for a killed process, so its last messages can otherwise arrive after a partition has ended.
     pub async fn destroy_connections(&self, peer: Ipv4Addr) -> Result<u64, Error> {
-        let (namespace, ss, peer) = (self.namespace_option(), tool("ss").display().to_string(), peer.to_string());
+        let namespace = self.namespace_option();
+        let ss = tool("ss").display().to_string();
+        let peer = peer.to_string();
         let destroyed = run_tool("nsenter", &[&namespace, &ss, "-KHtn", "dst", &peer]).await?;
         // `ss` succeeds even if the kernel cannot destroy sockets.
         if undelivered_bytes(&run_tool("nsenter", &[&namespace, &ss, "-Htn", "dst", &peer]).await?) > 0 {

@@ -62,7 +62,8 @@ impl Network {
         self.hosts += 1;
         let address = Ipv4Addr::new(a, b, c, self.hosts);
         fs::write(namespace, "").map_err(Error::file("create", namespace))?;
-        let (path, port) = (namespace.display().to_string(), format!("port{}", self.hosts));
+        let path = namespace.display().to_string();
+        let port = format!("port{}", self.hosts);
         let option = format!("--net={path}");
         run_tool("unshare", &[&option, "true"]).await?;
         run_tool("ip", &["link", "add", &port, "master", BRIDGE, "up", "type", "veth", "peer", "name", "eth0", "netns", &path]).await?;

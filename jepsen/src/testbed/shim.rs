@@ -39,7 +39,8 @@ pub struct ShimControl {
 
 /// Compiles the library in `directory` and returns its path.
 pub(crate) async fn compile(directory: &Path) -> Result<PathBuf, Error> {
-    let (source, library) = (directory.join("shim.c"), directory.join("shim.so"));
+    let source = directory.join("shim.c");
+    let library = directory.join("shim.so");
     fs::write(&source, SOURCE).map_err(Error::file("write", &source))?;
     run_tool("cc", &["-shared", "-fPIC", "-o", &library.display().to_string(), &source.display().to_string(), "-ldl", "-lpthread"]).await?;
     Ok(library)

@@ -90,7 +90,8 @@ impl Fake {
 
 /// Serves each router as a member, until the tasks are dropped.
 pub(crate) async fn serve(routers: [Router; 3]) -> (Roster, JoinSet<()>) {
-    let (mut members, mut servers) = (Vec::new(), JoinSet::new());
+    let mut members = Vec::new();
+    let mut servers = JoinSet::new();
     for (name, router) in ["n1", "n2", "n3"].into_iter().zip(routers) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         members.push(Endpoint::new(name, &format!("http://{}", listener.local_addr().unwrap()), "token").unwrap());
@@ -162,7 +163,8 @@ impl World {
 
     fn write(&mut self, uuid: &str, body: &Value, expect: Option<u64>) -> (StatusCode, u64, u64, Value) {
         self.index += 1;
-        let (index, behavior) = (self.index, self.behavior);
+        let index = self.index;
+        let behavior = self.behavior;
         let Some(object) = self.objects.iter_mut().find(|one| one.uuid == uuid) else {
             return (StatusCode::NOT_FOUND, index, 0, Value::Null);
         };
@@ -174,7 +176,9 @@ impl World {
         }
         let [name, label] = fields(body);
         object.past.push((object.label.clone(), object.revision));
-        (object.name, object.label, object.revision) = (name, label, index);
+        object.name = name;
+        object.label = label;
+        object.revision = index;
         (StatusCode::OK, index, index, Value::Null)
     }
 
@@ -233,7 +237,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let fake = Fake::start(behavior).await;
         let recorder = Arc::new(Recorder::create(directory.path(), Clock::start()).unwrap());
-        let (client, mut load) = (api_client(&fake), Load::default());
+        let client = api_client(&fake);
+        let mut load = Load::default();
         Creates::new(client.clone(), recorder.clone()).run(&mut load, "x", 200, RandomSource::seeded(1));
         // A create has two events at most. Counting responses would keep up the load on a machine that is too busy to give any in time.
         let sent = async {
@@ -279,7 +284,8 @@ mod tests {
     #[tokio::test]
     async fn correct_registers_pass_both_checkers() {
         let events = registers(Behavior::Honest).await;
-        let (by_index, searched) = (index::check(&events), search::check(&events));
+        let by_index = index::check(&events);
+        let searched = search::check(&events);
         assert_eq!((by_index.findings, searched.findings), (vec![], vec![]));
         assert!(by_index.operations >= 3000 && searched.given_up == 0);
     }

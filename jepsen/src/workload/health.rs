@@ -37,7 +37,8 @@ impl HealthSampler {
 
     /// Adds a task that samples the members in turn.
     pub fn run(&self, load: &mut Load, roster: Roster) {
-        let (sampler, stop) = (self.clone(), load.stop_signal());
+        let sampler = self.clone();
+        let stop = load.stop_signal();
         load.add(async move {
             for turn in (0..).take_while(|_| !stop.is_cancelled()) {
                 if let Some(member) = roster.at(turn) {

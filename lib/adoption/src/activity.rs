@@ -41,7 +41,8 @@ pub(crate) fn check_stack(evidence: &Evidence, report: &mut Report) {
 
 pub(crate) fn check_objects(evidence: &Evidence, report: &mut Report) {
     for object in &evidence.objects {
-        let (metadata, title) = (&object["metadata"], title(object));
+        let metadata = &object["metadata"];
+        let title = title(object);
         report.require(metadata["deletionTimestamp"].is_null(), Code::Busy, || format!("the {title} is being deleted"));
         // Its status may be stale, and another tool may be moving it.
         let is_paused = object["spec"]["paused"] == true || metadata["annotations"].get("cluster.x-k8s.io/paused").is_some();

@@ -96,7 +96,8 @@ pub fn import_request(evidence: &Evidence, driver: Driver, originals: &Originals
 }
 
 fn stack(Originals { cluster, groups, .. }: &Originals) -> Result<Stack, String> {
-    let (main, api_address) = (required(cluster, "/stack_id")?, required(cluster, "/api_address")?);
+    let main = required(cluster, "/stack_id")?;
+    let api_address = required(cluster, "/api_address")?;
     let mut ids = Vec::from_iter(groups.iter().filter_map(|group| text(group, "/stack_id")).filter(|id| *id != main).map(str::to_owned));
     ids.push(main);
     let addresses = |of_masters: bool| {
@@ -119,10 +120,14 @@ fn implied_labels(evidence: &Evidence) -> BTreeMap<&'static str, String> {
 }
 
 fn servers(evidence: &Evidence, driver: Driver, originals: &Originals) -> Result<Servers, String> {
-    let (cluster, infrastructure) = (&evidence.only("Cluster")["spec"], evidence.only("OpenStackCluster"));
-    let (spec, status, host) = (&infrastructure["spec"], &infrastructure["status"], address(cluster, "/controlPlaneEndpoint/host")?);
+    let cluster = &evidence.only("Cluster")["spec"];
+    let infrastructure = evidence.only("OpenStackCluster");
+    let spec = &infrastructure["spec"];
+    let status = &infrastructure["status"];
+    let host = address(cluster, "/controlPlaneEndpoint/host")?;
     let own_network = |subnet: &Value| {
-        let (router, cidr) = (required(status, "/router/id")?, required(subnet, "/cidr")?);
+        let router = required(status, "/router/id")?;
+        let cidr = required(subnet, "/cidr")?;
         Ok::<_, String>(OwnNetwork { router, cidr, nameservers: texts(items(subnet, "/dnsNameservers")) })
     };
     let balancer = |found: &Value| {

@@ -35,7 +35,8 @@ impl Driver {
     /// Fails unless the objects carry the cluster's UUID.
     pub(crate) fn of(evidence: &Evidence) -> Result<Self, String> {
         let backend = evidence.backend_name().ok_or("Magnum has recorded neither a stack nor a Cluster for it")?;
-        let (cluster, uuid) = (evidence.only("Cluster"), text(&evidence.cluster, "/uuid"));
+        let cluster = evidence.only("Cluster");
+        let uuid = text(&evidence.cluster, "/uuid");
         match (evidence.all("Cluster").count(), evidence.resource(Resource::Stack, backend)) {
             (0, Some(_)) => return Ok(Self::Heat),
             (0, None) => return Err(format!("neither Heat nor the management cluster has {backend}")),

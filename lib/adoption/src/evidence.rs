@@ -117,7 +117,8 @@ impl Evidence {
 
     /// The object that a reference names.
     pub(crate) fn referenced(&self, reference: &Value) -> Option<&Value> {
-        let (kind, name) = (text(reference, "/kind")?, text(reference, "/name")?);
+        let kind = text(reference, "/kind")?;
+        let name = text(reference, "/name")?;
         self.objects.iter().find(|object| object["kind"] == kind && object["metadata"]["name"] == name)
     }
 

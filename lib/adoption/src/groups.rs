@@ -63,7 +63,8 @@ pub(crate) fn machines<'a>(evidence: &'a Evidence, set: &'a Value) -> impl Itera
 }
 
 fn check_set(evidence: &Evidence, set: &Value, report: &mut Report) {
-    let (wanted, size) = (&set["spec"]["replicas"], machines(evidence, set).count());
+    let wanted = &set["spec"]["replicas"];
+    let size = machines(evidence, set).count();
     // Kubernetes leaves out a count of zero.
     let updated = set["status"]["updatedReplicas"].as_u64().unwrap_or_default();
     report.require(*wanted == size && *wanted == updated, Code::Busy, || {

@@ -60,7 +60,8 @@ pub(crate) fn secrets(originals: &Originals) -> Result<Secrets, String> {
 
 fn files(originals: &Originals, kubeadm: &Value) -> Result<Vec<File>, String> {
     let file = |file: &Value| {
-        let (path, source) = (required(file, "/path")?, &file["contentFrom"]["secret"]);
+        let path = required(file, "/path")?;
+        let source = &file["contentFrom"]["secret"];
         let content = match text(source, "/name") {
             Some(name) => secret_value(originals, name, &required(source, "/key")?)?,
             None => file["content"].as_str().unwrap_or_default().into(),
@@ -96,7 +97,8 @@ pub(crate) fn kubeadm(originals: &Originals) -> Result<Kubeadm, String> {
         if volumes.iter().all(|volume| volume["mountPath"] != WEBHOOKS) {
             volumes.push(json!({"name": "webhooks", "hostPath": WEBHOOKS, "mountPath": WEBHOOKS, "readOnly": true}));
         }
-        (cluster["apiServer"]["extraArgs"], cluster["apiServer"]["extraVolumes"]) = (flags.into(), volumes.into());
+        cluster["apiServer"]["extraArgs"] = flags.into();
+        cluster["apiServer"]["extraVolumes"] = volumes.into();
     }
     let kubelet = kubelet_flags(masters(originals)).filter(|(name, _)| *name != NODE_LABELS);
     let kubelet = kubelet.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();

@@ -21,7 +21,8 @@ pub(crate) fn check(evidence: &Evidence, report: &mut Report) {
             && agree(text(node, "/provider_id"), text(machine, "/spec/providerID"))
     };
     for machine in evidence.all("Machine") {
-        let (name, phase) = (name(machine), shown(machine, "/status/phase"));
+        let name = name(machine);
+        let phase = shown(machine, "/status/phase");
         report.require(phase == "Running", Code::Machine, || format!("the phase of the Machine {name} is {phase}"));
         for (kind, pointer) in [("KubeadmConfig", "/spec/bootstrap/configRef"), ("OpenStackMachine", "/spec/infrastructureRef")] {
             let part = machine.pointer(pointer).and_then(|reference| evidence.referenced(reference));
@@ -46,7 +47,9 @@ fn minor(version: &str) -> Option<u32> {
 }
 
 fn check_node(node: &Value, machine: &Value, report: &mut Report) {
-    let (name, version, wanted) = (shown(node, "/name"), shown(node, "/version"), shown(machine, "/spec/version"));
+    let name = shown(node, "/name");
+    let version = shown(node, "/version");
+    let wanted = shown(machine, "/spec/version");
     report.require(node["ready"] == "True", Code::Machine, || format!("the Node {name} is not ready"));
     // The image decides the kubelet's version, and often differs in the patch.
     report.require(minor(version).is_some() && minor(version) == minor(wanted), Code::Mismatch, || {

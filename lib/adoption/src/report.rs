@@ -109,7 +109,9 @@ impl Report {
         let [uuid, name, project_id] =
             ["/uuid", "/name", "/project_id"].map(|field| text(&evidence.cluster, field).unwrap_or_default().to_owned());
         let version = text(evidence.only("KubeadmControlPlane"), "/spec/version").map(str::to_owned);
-        let (groups, obstacles, notes) = (Vec::new(), evidence.failures.clone(), Vec::new());
+        let groups = Vec::new();
+        let obstacles = evidence.failures.clone();
+        let notes = Vec::new();
         Self { uuid, name, project_id, driver: None, verdict: Verdict::Refused, version, groups, obstacles, notes }
     }
 

@@ -170,7 +170,8 @@ mod tests {
 
     #[test]
     fn certificates_never_include_a_key() {
-        let (one, key) = (block("CERTIFICATE"), block("EC PRIVATE KEY"));
+        let one = block("CERTIFICATE");
+        let key = block("EC PRIVATE KEY");
         for file in [format!("{one}{key}"), format!("{key}{one}"), format!("{one}# {}", key.replace('\n', "\n# "))] {
             assert_eq!(certificates(file.as_bytes()).unwrap(), one);
         }

@@ -150,7 +150,8 @@ pub fn cidrs(text: &str) -> Option<Vec<Cidr>> {
 pub fn flags(text: &str) -> Option<Vec<Flag>> {
     // Heat would replace this placeholder with the node's index.
     let words = shlex::split(text).filter(|_| text.len() <= MAX_OPTIONS_BYTES && !text.contains("%index%"))?;
-    let (mut words, mut flags) = (words.into_iter().peekable(), Vec::new());
+    let mut words = words.into_iter().peekable();
+    let mut flags = Vec::new();
     while let Some(word) = words.next() {
         let option = word.strip_prefix("--")?;
         let (name, value) = match option.split_once('=') {

@@ -136,7 +136,8 @@ pub async fn would_queue_deletion(session: &Session, id: &str) -> Result<bool, E
 /// # Errors
 /// Fails if the request to Nova fails.
 pub async fn console_log(session: &Session, id: &str, lines: u32) -> Result<String, Error> {
-    let (path, body) = (format!("/servers/{}/action", encoded(id)), json!({"os-getConsoleOutput": {"length": lines}}));
+    let path = format!("/servers/{}/action", encoded(id));
+    let body = json!({"os-getConsoleOutput": {"length": lines}});
     read_at(Target::NOVA.name, &session.call(Target::NOVA, Method::POST, &path, Some(&body)).await?, "output")
 }
 

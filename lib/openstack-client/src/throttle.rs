@@ -71,7 +71,8 @@ impl Service {
         let mut next_start = self.next_start.lock().await;
         // A response may extend the pause meanwhile.
         loop {
-            let (start, now) = (self.paused_until().max(*next_start), Instant::now());
+            let start = self.paused_until().max(*next_start);
+            let now = Instant::now();
             if start > deadline {
                 return None;
             }
@@ -93,7 +94,8 @@ impl Throttle {
 
     fn service(&self, name: &str) -> Arc<Service> {
         let new = || {
-            let (in_flight, now) = (Semaphore::new(self.rate.concurrent.get() as usize), Instant::now());
+            let in_flight = Semaphore::new(self.rate.concurrent.get() as usize);
+            let now = Instant::now();
             Arc::new(Service { in_flight, next_start: AsyncMutex::new(now), paused_until: Mutex::new(now) })
         };
         Arc::clone(self.services.lock().unwrap_or_else(PoisonError::into_inner).entry(name.to_owned()).or_insert_with(new))
@@ -103,7 +105,8 @@ impl Throttle {
 #[async_trait]
 impl Transport for Throttle {
     async fn send(&self, name: &str, request: Request<Bytes>) -> Result<HttpResponse, Error> {
-        let (service, deadline) = (self.service(name), Instant::now() + self.rate.max_wait);
+        let service = self.service(name);
+        let deadline = Instant::now() + self.rate.max_wait;
         let interval = Duration::from_secs(1) / self.rate.per_second.get();
         let mut rejection = None;
         while let Ok(Some(_permit)) = timeout_at(deadline, service.admit(interval, deadline)).await {

@@ -148,7 +148,8 @@ impl HttpTransport {
 
     fn classify(&self, service: &str, error: reqwest::Error) -> Error {
         let error = error.without_url();
-        let (service, reason) = (service.to_owned(), error_chain(&error));
+        let service = service.to_owned();
+        let reason = error_chain(&error);
         if error.is_connect() {
             return Error::Unreachable { service, reason };
         }
@@ -167,7 +168,8 @@ impl HttpTransport {
     }
 
     async fn read(&self, service: &str, response: reqwest::Response) -> Result<HttpResponse, Error> {
-        let (status, headers) = (response.status(), response.headers().clone());
+        let status = response.status();
+        let headers = response.headers().clone();
         let mut body = BytesMut::new();
         let mut stream = response.bytes_stream();
         while let Some(part) = stream.next().await {
@@ -192,8 +194,8 @@ impl Transport for HttpTransport {
         if !response.status().is_success() {
             return Ok((self.read(service, response).await?, stream::empty().boxed()));
         }
-        let (head, service) =
-            (HttpResponse { status: response.status(), headers: response.headers().clone(), body: Bytes::new() }, service.to_owned());
+        let head = HttpResponse { status: response.status(), headers: response.headers().clone(), body: Bytes::new() };
+        let service = service.to_owned();
         let lost = move |error: reqwest::Error| Error::Lost { service: service.clone(), reason: error_chain(&error.without_url()) };
         Ok((head, response.bytes_stream().map(move |part| part.map_err(&lost)).boxed()))
     }

@@ -129,7 +129,8 @@ async fn find_or_create(session: &Session, token: &Token, spec: Spec<'_>) -> Res
 /// # Errors
 /// 403 unless the requester could have delegated the same roles in the same project. Also fails if a request to Keystone does.
 pub async fn delegate_for(session: &Session, requester: &Session, spec: Spec<'_>) -> Result<String, Error> {
-    let (own, theirs) = (&session.granted().await?.token, &requester.granted().await?.token);
+    let own = &session.granted().await?.token;
+    let theirs = &requester.granted().await?.token;
     let forbidden = |message: String| Err(Error::Refused { service: TARGET.name.to_owned(), status: 403, message });
     let Some(project) = own.project.as_ref().filter(|own| theirs.project.as_ref().is_some_and(|theirs| theirs.id == own.id)) else {
         return forbidden("the requester's token is not scoped to the cluster's project".to_owned());

@@ -230,7 +230,8 @@ mod tests {
 
     #[test]
     fn another_members_key_is_named() {
-        let (ours, theirs) = (keyring(), keyring());
+        let ours = keyring();
+        let theirs = keyring();
         let (_, wrapped) = ours.new_data_key("", OWNER).unwrap();
         let error = theirs.data_key(OWNER, &wrapped).unwrap_err();
         assert_eq!(error, Error::OtherKey { encrypted: ours.name(), present: theirs.name() });

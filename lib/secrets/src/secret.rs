@@ -59,7 +59,8 @@ mod tests {
 
     #[test]
     fn passwords_are_long_and_never_the_same() {
-        let (one, other) = (Secret::password().unwrap(), Secret::password().unwrap());
+        let one = Secret::password().unwrap();
+        let other = Secret::password().unwrap();
         assert_ne!(one, other);
         // 256 random bits, six per character, after the fixed prefix.
         assert_eq!(one.text().unwrap().len(), 4 + 43);

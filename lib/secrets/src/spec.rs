@@ -52,7 +52,8 @@ pub fn data_key(
 /// # Errors
 /// Fails if the cryptographic library does.
 pub fn encrypt(data_key: &DataKey, object: &[u8], spec: &mut impl Confidential) -> Result<(), Error> {
-    let (key, field) = (Secret::new(random::<KEY_LEN>()?.to_vec()), format!("spec.{}", URL_SAFE_NO_PAD.encode(random::<12>()?)));
+    let key = Secret::new(random::<KEY_LEN>()?.to_vec());
+    let field = format!("spec.{}", URL_SAFE_NO_PAD.encode(random::<12>()?));
     let mut plaintext = Plaintext::default();
     spec.swap(&mut plaintext);
     let contents = Encrypted { bytes: Cipher::new(key.bytes())?.encrypt(object, &Secret::new(plaintext.encode_to_vec()))? };
@@ -88,7 +89,8 @@ mod tests {
     #[test]
     fn an_envelope_opens_only_for_its_object_and_with_the_key() {
         let keyring = Keyring::read(Keyring::generate().unwrap().text().unwrap()).unwrap();
-        let (mut tables, mut plain) = (MemoryTables::default(), Container::default());
+        let mut tables = MemoryTables::default();
+        let mut plain = Container::default();
         plain.spec.environment.insert("NAME".to_owned(), "first secret".to_owned());
         plain.spec.registry = Some(RegistryLogin { username: "user".to_owned(), password: "second secret".to_owned() });
         let (key, stored_key) = data_key(&tables, Some(&keyring), plain.cluster).unwrap();

@@ -54,7 +54,8 @@ impl Span {
     /// Starts a child of the current task's span, if there is one. The name must not contain IDs or users' text.
     pub fn child(kind: Kind, name: impl FnOnce() -> String) -> Self {
         let Some(parent) = CURRENT.try_with(Clone::clone).ok().flatten() else { return Self::default() };
-        let (parent_id, context) = (parent.context.span, SpanContext { span: parent.recorder.span_id(), ..parent.context });
+        let parent_id = parent.context.span;
+        let context = SpanContext { span: parent.recorder.span_id(), ..parent.context };
         Self::start(Parent { context, ..parent }, Some(parent_id), kind, name())
     }
 

@@ -40,7 +40,8 @@ fn finished(queue: &mut Queue) -> Vec<otlp::Span> {
 #[tokio::test]
 async fn another_member_continues_the_trace_from_the_request_id_alone() {
     // The owner follows the receiver's decision, whatever its own percentage.
-    let ((receiver, mut received), (owner, mut owned)) = (tracer(100), tracer(0));
+    let (receiver, mut received) = tracer(100);
+    let (owner, mut owned) = tracer(0);
     let (id, span) = request(&receiver, RANDOM, &[]);
     span.end_with_operation(id, OPERATION);
     let step = owner.step(&format!("req-{id}"), OPERATION, "provision.create");
@@ -91,7 +92,9 @@ fn an_unsampled_request_has_no_spans_on_any_member() {
 fn an_invalid_traceparent_starts_a_new_trace() {
     let (tracer, mut queue) = tracer(100);
     let zero_trace = format!("00-{}-00f067aa0ba902b7-01", "0".repeat(32));
-    let (upper, longer, reserved) = (CALLER.to_uppercase(), format!("{CALLER}-more"), CALLER.replacen("00", "ff", 1));
+    let upper = CALLER.to_uppercase();
+    let longer = format!("{CALLER}-more");
+    let reserved = CALLER.replacen("00", "ff", 1);
     for values in [&[""][..], &["00-1-1-01"], &[&zero_trace], &[&upper], &[&longer], &[&reserved], &[CALLER, CALLER]] {
         let (id, span) = request(&tracer, RANDOM, values);
         span.end();

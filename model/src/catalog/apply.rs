@@ -21,7 +21,8 @@ fn find(context: &Context<'_>, id: TemplateId) -> Result<Template, Abort> {
 }
 
 pub(crate) fn set(context: &mut Context<'_>, command: &CatalogSet) -> CommandResult {
-    let (template, all) = (find(context, command.template)?, entries(context.tables)?);
+    let template = find(context, command.template)?;
+    let all = entries(context.tables)?;
     let previous = all.iter().find(|entry| entry.template == template.id);
     if previous.is_none() && all.len() >= MAX_ENTRIES {
         return refuse(Class::Conflict, "catalog-full", format!("the catalog has {MAX_ENTRIES} entries; delete unused templates"));
@@ -42,7 +43,8 @@ pub(crate) fn set(context: &mut Context<'_>, command: &CatalogSet) -> CommandRes
         }
     }
     let fleet = previous.filter(|previous| previous.successor == command.successor).and_then(|previous| previous.fleet.clone());
-    let (support, successor) = (command.support, command.successor);
+    let support = command.support;
+    let successor = command.successor;
     record::replace(context.tables, previous, &CatalogEntry { template: template.id, revision: context.index, support, successor, fleet });
     context.event(EventDraft::template(&template, "updated").detail(command.support().word()));
     done_to(template.id.bytes(), context.index)

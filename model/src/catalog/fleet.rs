@@ -152,8 +152,10 @@ impl Fleet {
 
     fn count(&mut self, view: &(impl View + ?Sized), now_ms: u64) -> Result<(), Fault> {
         let isolates = Gate::TenantIsolation.is_open(meta::cluster_version(view)?);
-        let (wave, delayed) = (std::mem::take(&mut self.wave), std::mem::take(&mut self.delayed));
-        let (mut wave, mut delayed) = (self.count_ended(view, wave, isolates)?, self.count_ended(view, delayed, isolates)?);
+        let wave = std::mem::take(&mut self.wave);
+        let delayed = std::mem::take(&mut self.delayed);
+        let mut wave = self.count_ended(view, wave, isolates)?;
+        let mut delayed = self.count_ended(view, delayed, isolates)?;
         // Upgrades that hang in several projects may be the image's fault, and are waited for.
         let active = BTreeSet::from_iter(wave.iter().chain(&delayed).filter(|open| !open.is_paused).map(|open| &open.project));
         let is_late = |open: &Open| open.is_paused || (active.len() == 1 && now_ms >= open.accepted_ms.saturating_add(PATIENCE_MS));
@@ -244,7 +246,8 @@ pub fn clusters(view: &(impl View + ?Sized), entry: &CatalogEntry) -> Result<Vec
 pub fn eligibility(view: &(impl View + ?Sized), entry: &CatalogEntry, cluster: &Cluster, wall_ms: u64) -> Result<Eligibility, Fault> {
     let image =
         |id: Option<TemplateId>| Ok(id.map(|id| template::query::by_id(view, id)).transpose()?.flatten().map(|found| found.spec.image_id));
-    let (old, new): (Option<String>, Option<String>) = (image(Some(entry.template))?, image(entry.successor)?);
+    let old: Option<String> = image(Some(entry.template))?;
+    let new: Option<String> = image(entry.successor)?;
     let mut groups = nodegroup::query::of_cluster(view, cluster.id)?;
     groups.retain(|group| !group.is_default && !group.leaves());
     let lags = |group: &&NodeGroup| group.image_id == old && old != new;

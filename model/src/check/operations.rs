@@ -163,7 +163,8 @@ fn in_progress(cluster: &Cluster, operations: &[Operation], violations: &mut Vec
     let own = |operation: &&Operation| operation.cluster == cluster.id && operation.open() && operation.subject() == Subject::Cluster;
     let ids =
         |queued: bool| operations.iter().filter(own).filter(|operation| operation.queued == queued).map(|operation| operation.id).collect();
-    let (open, queued): (Vec<_>, Vec<_>) = (ids(false), ids(true));
+    let open: Vec<_> = ids(false);
+    let queued: Vec<_> = ids(true);
     if queued != Vec::from_iter(cluster.queued_operation) || (open.is_empty() && !queued.is_empty()) {
         violations.push(format!("cluster {} names {:?} as queued, but {queued:?} wait for {open:?}", cluster.id, cluster.queued_operation));
     }

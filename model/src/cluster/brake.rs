@@ -143,7 +143,8 @@ struct FailedHealing<'a> {
 
 impl<'a> Records<'a> {
     fn plan(&self) -> Plan {
-        let (mut plan, mut down) = (Plan::default(), 0_usize);
+        let mut plan = Plan::default();
+        let mut down = 0_usize;
         for group in self.groups.iter().filter(|group| !group.leaves()) {
             let due: Vec<(u64, &Node)> = self.of_group(group).filter_map(|node| Some((self.due_ms(node)?, node))).collect();
             let failed = self.failed_healing(group);

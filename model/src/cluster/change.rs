@@ -57,7 +57,8 @@ pub struct Target {
 impl Target {
     /// Returns the target that changes nothing.
     pub fn of(cluster: &Cluster, groups: &[NodeGroup]) -> Self {
-        let (spec, resolved) = (cluster.wanted.clone(), cluster.resolved.as_deref().cloned().unwrap_or_default());
+        let spec = cluster.wanted.clone();
+        let resolved = cluster.resolved.as_deref().cloned().unwrap_or_default();
         Self { spec, resolved, master_count: nodegroup::query::counts(groups).masters, group: None }
     }
 

@@ -151,7 +151,8 @@ fn observe_container(context: &mut Context<'_>, cluster: &Cluster, seen: &Contai
         container.engine_id.clone_from(&seen.engine_id);
     }
     if context.is_open(Gate::ContainerDetails) {
-        (container.exit_code, container.serving) = (seen.exit_code, seen.serving.clone());
+        container.exit_code = seen.exit_code;
+        container.serving = seen.serving.clone();
     }
     if container == previous {
         return Ok(false);

@@ -76,7 +76,8 @@ pub(crate) fn resync(context: &mut Context<'_>, command: ClusterResync) -> Comma
 }
 
 fn check_new_groups(context: &Context<'_>, cluster: &Cluster, found: &[NodeGroup]) -> Result<(), Abort> {
-    let (stored, mut names) = (nodegroup::query::of_cluster(context.tables, cluster.id)?, BTreeSet::new());
+    let stored = nodegroup::query::of_cluster(context.tables, cluster.id)?;
+    let mut names = BTreeSet::new();
     for new in found.iter().filter(|found| stored.iter().all(|group| group.id != found.id)) {
         nodegroup::apply::validate(context, cluster, new)?;
         if !names.insert(&new.name) || stored.len() + names.len() > nodegroup::apply::GROUPS {
@@ -88,16 +89,18 @@ fn check_new_groups(context: &Context<'_>, cluster: &Cluster, found: &[NodeGroup
 
 fn update_group(context: &mut Context<'_>, cluster: &mut Cluster, previous: &NodeGroup, found: NodeGroup) {
     let node_count = if previous.leaves() { 0 } else { found.node_count };
-    let (min_node_count, max_node_count) =
-        (previous.min_node_count.min(node_count), previous.max_node_count.map(|max| if max == 0 { 0 } else { max.max(node_count) }));
+    let min_node_count = previous.min_node_count.min(node_count);
+    let max_node_count = previous.max_node_count.map(|max| if max == 0 { 0 } else { max.max(node_count) });
     let mut group = NodeGroup { node_count, min_node_count, max_node_count, ..previous.clone() };
     if found.resolved_image != previous.resolved_image && !group.is_default {
-        (group.image_id, group.resolved_image) = (found.image_id, found.resolved_image);
+        group.image_id = found.image_id;
+        group.resolved_image = found.resolved_image;
     }
     if found.resolved_flavor != previous.resolved_flavor {
         let flavor = (found.flavor_id, found.resolved_flavor);
         if group.is_default {
-            let (spec, resolved) = (&mut cluster.wanted, cluster.resolved.get_or_insert_default());
+            let spec = &mut cluster.wanted;
+            let resolved = cluster.resolved.get_or_insert_default();
             match group.role == ROLE_MASTER {
                 true => (spec.master_flavor_id, resolved.master_flavor) = flavor.clone(),
                 false => (spec.flavor_id, resolved.flavor) = flavor.clone(),

@@ -29,7 +29,8 @@ pub(crate) fn validate_secrets(context: &Context<'_>, cluster: ClusterId, secret
     if !is_wrapped(&secrets.data_key) {
         return refuse(Class::Invalid, "data-key-missing", Message::DataKeyMissing);
     }
-    let (by, present) = (&secrets.data_key.wrapped_by, &context.meta.wrapped_by);
+    let by = &secrets.data_key.wrapped_by;
+    let present = &context.meta.wrapped_by;
     match query::of(context.tables, cluster)? {
         Some(stored) if stored.data_key != secrets.data_key => {
             return refuse(Class::Precondition, "data-key-different", Message::DataKeyChanged);

@@ -45,8 +45,8 @@ impl Contents {
         pairs.retain(|pair| pair.spec.private_key.is_some());
         let mut delegating = operation::query::open(view, cluster)?;
         delegating.retain(|operation| operation.trustor.as_ref().is_some_and(|trustor| !trustor.wiped()));
-        let (mut containers, mut workloads) =
-            (container::query::of_cluster(view, cluster, &Page::ALL)?, workload::query::all_of(view, cluster)?);
+        let mut containers = container::query::of_cluster(view, cluster, &Page::ALL)?;
+        let mut workloads = workload::query::all_of(view, cluster)?;
         containers.retain(|container| container.spec.envelope.is_some());
         workloads.retain(|workload| workload.spec.envelope.is_some());
         Ok(Some(Self { cluster_secrets, pairs, delegating, containers, workloads }))

@@ -70,7 +70,8 @@ fn validate_create(context: &Context<'_>, command: &ContainerCreate) -> Result<(
     if cluster.coe == "mesos" && command.spec.has_process_settings() {
         return refuse(Class::Invalid, "coe-unfit", "entrypoint, user and cpus need the COE swarm or swarm-mode; on Mesos, create an rc");
     }
-    let (volumes, ports) = (resolve_volumes(context, &cluster, &command.spec.volumes)?, port::assign(context, &cluster, command, &[])?);
+    let volumes = resolve_volumes(context, &cluster, &command.spec.volumes)?;
+    let ports = port::assign(context, &cluster, command, &[])?;
     let spec = ContainerSpec { volumes, ports, ..command.spec.clone() };
     envelope::validate_key(context, cluster.id, command.data_key.as_ref())?;
     weight::ensure_fits(context, cluster.id, spec.weight(), 0)?;

@@ -30,7 +30,8 @@ pub(crate) fn apply(context: &mut Context<'_>, operation: &Operation, end: &End)
     let mut container = previous.clone();
     if succeeded {
         if operation.kind() == Kind::ContainerUpdate {
-            (container.settled_version, container.rollout) = (container.spec.version, None);
+            container.settled_version = container.spec.version;
+            container.rollout = None;
             container.held_ports.clear();
         }
         if !end.observed {

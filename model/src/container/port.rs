@@ -60,7 +60,8 @@ fn scope(cluster: ClusterId, shares_host: bool) -> [u8; 16] {
 /// Returns the sort keys of a container's rows in [`Index::ContainerByPort`].
 pub(super) fn index_keys(container: &Container) -> impl Iterator<Item = Vec<u8>> {
     let scope = scope(container.cluster, container.shares_host);
-    let (ports, mut seen) = (container.spec.ports.iter().chain(&container.held_ports), BTreeSet::new());
+    let ports = container.spec.ports.iter().chain(&container.held_ports);
+    let mut seen = BTreeSet::new();
     let ports = ports.flat_map(|port| port.host_ports().map(|number| (port.udp, number))).filter(move |port| seen.insert(*port));
     ports.map(move |(udp, number)| [scope.as_slice(), &[udp.into()], &number.to_be_bytes()].concat())
 }
@@ -85,7 +86,8 @@ pub(super) fn assign(context: &Context<'_>, cluster: &Cluster, command: &Contain
     }
     // In swarm mode, each replica has a node of its own.
     let count = if cluster.coe == "swarm" { command.spec.replica_count() } else { 1 };
-    let (mut ports, mut taken) = (Vec::from_iter(command.spec.ports.iter().map(|port| Port { count, ..*port })), taken(context, command)?);
+    let mut ports = Vec::from_iter(command.spec.ports.iter().map(|port| Port { count, ..*port }));
+    let mut taken = taken(context, command)?;
     taken.retain(|(udp, number)| !own.iter().any(|port| port.udp == *udp && port.host_ports().contains(number)));
     let (any, named): (Vec<_>, Vec<_>) = ports.iter_mut().partition(|port| port.host_port == 0);
     for port in named.into_iter().chain(any) {

@@ -63,7 +63,8 @@ fn admit(context: &Context<'_>, container: &Container, operation: OperationId) -
 }
 
 fn accept(context: &mut Context<'_>, previous: &Container, container: Container, request: Request<'_>) -> CommandResult {
-    let (container, id) = (Container { revision: context.index, updated_ms: Some(context.wall_ms), ..container }, request.id);
+    let container = Container { revision: context.index, updated_ms: Some(context.wall_ms), ..container };
+    let id = request.id;
     record::replace(context.tables, Some(previous), &container);
     context.changes.push(Change::Container(container.id, container.cluster));
     context.event(EventDraft::container(&container, if request.kind == Kind::ContainerHeal { "healing" } else { "updating" }));

@@ -184,8 +184,10 @@ mod tests {
     #[test]
     fn volume_driver_decides_the_allowed_options() {
         let text = |text: &str| Some(text.to_owned());
-        let (sized, named) = (Volume { size: Some(1), ..at("/a") }, Volume { name: text("db"), size: Some(1), ..at("/a") });
-        let (given, typed) = (Volume { id: text(ID), ..at("/a") }, Volume { volume_type: text("fast"), size: Some(1), ..at("/a") });
+        let sized = Volume { size: Some(1), ..at("/a") };
+        let named = Volume { name: text("db"), size: Some(1), ..at("/a") };
+        let given = Volume { id: text(ID), ..at("/a") };
+        let typed = Volume { volume_type: text("fast"), size: Some(1), ..at("/a") };
         let both = Volume { size: Some(1), ..given.clone() };
         let upper = Volume { id: Some(ID.to_uppercase()), ..at("/a") };
         for (volume, own, cinder, rexray) in [

@@ -120,7 +120,9 @@ impl EventDraft {
     }
     /// Starts a federation event, with the status as its detail.
     pub(crate) fn federation(federation: &Federation, action: &'static str) -> Self {
-        let (id, project_id, detail) = (federation.id.to_string(), federation.project_id.clone(), federation.status().word().to_owned());
+        let id = federation.id.to_string();
+        let project_id = federation.project_id.clone();
+        let detail = federation.status().word().to_owned();
         Self { object: "federation", id, action, project_id, detail, ..Self::default() }.named(&federation.name)
     }
     /// Starts a workload event, with the status as its detail.

@@ -26,7 +26,8 @@ pub fn after(view: &(impl View + ?Sized), cursor: u64, limit: usize, scope: Scop
     let mut events: Vec<Event> = Vec::new();
     let mut reached = cursor;
     let mut fault = None;
-    let (mut looked_at, enough) = (0usize, limit.saturating_mul(SCAN_LIMIT));
+    let mut looked_at = 0usize;
+    let enough = limit.saturating_mul(SCAN_LIMIT);
     view.scan(range, &mut |key, value| match record::decode::<Event>(key, value) {
         Ok(event) => {
             looked_at += 1;

@@ -107,7 +107,8 @@ impl Window {
             return Ok(Lookup::Fresh);
         }
         self.flush(context.tables);
-        let (slots, mut newest) = (if context.is_open(Gate::Bundles) { bundle::PROPOSALS_MAX } else { 1 }, None);
+        let slots = if context.is_open(Gate::Bundles) { bundle::PROPOSALS_MAX } else { 1 };
+        let mut newest = None;
         for (offset, first) in (0..=origin.sequence).rev().take(slots).enumerate() {
             let Some(stored) = record::get::<ProposalRecord>(context.tables, &slot_key(origin.member, first))? else { continue };
             let present = (stored.incarnation, stored.sequence);

@@ -117,9 +117,12 @@ pub(super) fn push(tables: &mut dyn Tables, mut key: IdempotencyRecord) -> Resul
         record::delete(tables, &page);
         queue.oldest += 1;
     }
-    let (row, page) = (full_key(table::IDEMPOTENCY, &key.key()), &mut queue.newest);
+    let row = full_key(table::IDEMPOTENCY, &key.key());
+    let page = &mut queue.newest;
     page.list(&row);
-    (key.page, page.expires_ms, page.added) = (page.number, key.expires_ms, page.added + 1);
+    key.page = page.number;
+    page.expires_ms = key.expires_ms;
+    page.added = page.added + 1;
     tables.put(row, record::encode(&key));
     record::overwrite(tables, &queue);
     Ok(())
@@ -140,7 +143,8 @@ pub(super) fn remove(tables: &mut dyn Tables, key: &IdempotencyRecord) -> Result
 
 /// Deletes the expired pages that `limit` keys would fill, and returns the number of their keys.
 pub(super) fn expire(tables: &mut dyn Tables, at_ms: u64, limit: usize) -> Result<usize, Fault> {
-    let (mut deleted, mut budget) = (0, limit as u64);
+    let mut deleted = 0;
+    let mut budget = limit as u64;
     for before in due(tables, at_ms, limit)? {
         let newest = &before.newest;
         for number in before.oldest..=newest.number {
@@ -163,7 +167,8 @@ pub(super) fn expire(tables: &mut dyn Tables, at_ms: u64, limit: usize) -> Resul
 /// Returns up to `limit` queues that may have an expired page.
 pub(super) fn due(view: &(impl View + ?Sized), at_ms: u64, limit: usize) -> Result<Vec<KeyQueue>, Fault> {
     let [start, end] = [0, at_ms.saturating_add(1)].map(|ms| index_prefix(Index::KeyQueueByExpiry, &ms.to_be_bytes()));
-    let (prefix, mut projects) = (start.len(), Vec::new());
+    let prefix = start.len();
+    let mut projects = Vec::new();
     view.scan(KeyRange { start, end, reverse: false }, &mut |row, _| {
         if projects.len() == limit {
             return Visit::Stop;

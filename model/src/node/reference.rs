@@ -40,7 +40,8 @@ pub(crate) fn resolve(view: &(impl View + ?Sized), group: &NodeGroup, entries: &
     let gone = removed::of_cluster(view, group.cluster)?.into_iter().filter(|gone| in_group(&gone.node) && !ids.contains(&gone.node.id));
     let gone: BTreeSet<String> = gone.flat_map(|gone| aliases(group.cluster, &gone.node)).collect();
 
-    let (mut selected, mut unobserved) = (BTreeSet::new(), BTreeSet::new());
+    let mut selected = BTreeSet::new();
+    let mut unobserved = BTreeSet::new();
     for entry in entries {
         let alias = normalize(entry);
         // Neutron reuses addresses, so a repeated request would otherwise remove the node that has the address now.

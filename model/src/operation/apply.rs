@@ -115,7 +115,8 @@ fn renew_step(context: &mut Context<'_>, command: &StepBegin, previous: &Operati
         let message = Message::StepNotOpen { operation: previous.id, step: command.name.clone() };
         return refuse(Class::Conflict, "step-not-open", message);
     };
-    (step.begun_ms, step.begun_wall_ms) = (context.at_ms, context.shown_ms());
+    step.begun_ms = context.at_ms;
+    step.begun_wall_ms = context.shown_ms();
     step.effect_ms = command.effect_ms;
     let advanced = command.progress.is_some() && command.progress != step.progress && context.is_open(Gate::StepProgress);
     let advanced = advanced.then(|| {
@@ -157,7 +158,8 @@ pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> CommandR
     step.set_outcome(outcome);
     step.progress = None;
     step.reason.clone_from(&command.reason);
-    (step.ended_ms, step.ended_wall_ms) = (Some(context.at_ms), context.shown_ms());
+    step.ended_ms = Some(context.at_ms);
+    step.ended_wall_ms = context.shown_ms();
     if first && outcome != StepOutcome::Done {
         record_failure(context.at_ms, step, command);
     }

@@ -63,7 +63,8 @@ pub(crate) fn close(context: &mut Context<'_>, previous: &Operation, end: &End) 
         operation.set_failure(end.failure);
     }
     operation.reason.clone_from(&end.reason);
-    (operation.ended_ms, operation.ended_wall_ms) = (Some(context.at_ms), context.shown_ms());
+    operation.ended_ms = Some(context.at_ms);
+    operation.ended_wall_ms = context.shown_ms();
     operation.left.clone_from(&end.left);
     // Wipe the token: a retry brings its own.
     operation.trustor = operation.trustor.map(|_| Trustor::default());
@@ -71,7 +72,8 @@ pub(crate) fn close(context: &mut Context<'_>, previous: &Operation, end: &End) 
         // An operation that its owner ends must have no open step.
         for step in operation.steps.iter_mut().filter(|step| step.outcome() == StepOutcome::Begun) {
             step.set_outcome(StepOutcome::Unknown);
-            (step.ended_ms, step.ended_wall_ms) = (Some(context.at_ms), context.shown_ms());
+            step.ended_ms = Some(context.at_ms);
+            step.ended_wall_ms = context.shown_ms();
         }
     }
     record::replace(context.tables, Some(previous), &operation);

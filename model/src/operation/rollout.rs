@@ -106,7 +106,8 @@ pub enum Pick {
 impl Machine {
     /// Converts a node record, if it has an external ID and a group.
     pub fn of(node: &Node) -> Option<Self> {
-        let (external_id, group) = (node.external_id.clone()?, node.group.clone()?);
+        let external_id = node.external_id.clone()?;
+        let group = node.group.clone()?;
         Some(Self { external_id, name: node.name.clone().unwrap_or_default(), group, master: node.master, pinned: false })
     }
     /// Stands in for the node with this index that was never observed, such as one whose server could not be created.
@@ -234,7 +235,8 @@ pub(super) fn complete(operation: &mut Operation, step: &str) -> Vec<Machine> {
     let begun = operation.begun();
     let Some(roll) = operation.roll.as_mut().filter(|roll| roll.step == step && !roll.batch.is_empty()) else { return Vec::new() };
     roll.done = roll.done.saturating_add(u32::try_from(roll.batch.len()).unwrap_or(u32::MAX));
-    (roll.fresh, roll.beside) = (0, 0);
+    roll.fresh = 0;
+    roll.beside = 0;
     roll.spent = begun;
     std::mem::take(&mut roll.batch)
 }

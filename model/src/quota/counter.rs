@@ -64,7 +64,8 @@ pub(crate) fn charge(context: &mut Context<'_>, resource: Resource, project: &st
     let mut counter = Counter::read(context.tables, resource, project)?;
     let limit = query::limit(context.tables, project, resource.name())?.or(context.actor.default_quota);
     if let Some(limit) = limit.filter(|limit| counter.count >= u64::from(*limit)) {
-        let (name, count) = (resource.name(), counter.count);
+        let name = resource.name();
+        let count = counter.count;
         let message = format!("quota exceeded for {name}: the limit is {limit}, and the project has {count}");
         return refuse(Class::OverQuota, "quota-exceeded", message);
     }

@@ -34,7 +34,8 @@ fn event(cluster: &Cluster, snapshot: &Snapshot, action: &'static str, verdict: 
 }
 
 pub(crate) fn create(context: &mut Context<'_>, command: &SnapshotCreate) -> CommandResult {
-    let (cluster, id) = (visible(context, command.cluster)?, command.snapshot);
+    let cluster = visible(context, command.cluster)?;
+    let id = command.snapshot;
     let snapshots = of_cluster(context.tables, cluster.id)?;
     if snapshots.iter().any(|snapshot| snapshot.id == id) {
         return done_to(id.bytes(), context.index);
@@ -53,7 +54,9 @@ pub(crate) fn create(context: &mut Context<'_>, command: &SnapshotCreate) -> Com
     if snapshots.len() >= MAX_RECORDS {
         return refuse(Class::Conflict, "too-many-snapshots", "too many of the cluster's snapshots are still being deleted");
     }
-    let (serial, requested_ms, created_ms) = (context.index, context.at_ms, context.wall_ms);
+    let serial = context.index;
+    let requested_ms = context.at_ms;
+    let created_ms = context.wall_ms;
     let snapshot = Snapshot { cluster: cluster.id, id, serial, trigger: command.trigger, requested_ms, created_ms, ..Snapshot::default() };
     record::replace(context.tables, None, &snapshot);
     context.event(event(&cluster, &snapshot, "created", Verdict::Pending));
@@ -97,17 +100,21 @@ pub(crate) fn report(context: &mut Context<'_>, command: SnapshotReport) -> Comm
     ownership::apply::ensure_current(context.tables, command.cluster, command.epoch)?;
     let previous = find(context, command.cluster, command.snapshot)?;
     let cluster = cluster::query::by_id(context.tables, command.cluster)?.unwrap_or_default();
-    let (mut snapshot, progress) = (previous.clone(), Some(command.progress()).filter(|_| command.attempts == previous.attempts));
+    let mut snapshot = previous.clone();
+    let progress = Some(command.progress()).filter(|_| command.attempts == previous.attempts);
     match (progress, previous.state()) {
         (Some(SnapshotProgress::Beginning), State::Creating) => {
-            (snapshot.attempts, snapshot.created_ms) = (previous.attempts.saturating_add(1), context.wall_ms);
+            snapshot.attempts = previous.attempts.saturating_add(1);
+            snapshot.created_ms = context.wall_ms;
         }
         (Some(SnapshotProgress::Stored), State::Creating) if command.contents.is_some() => {
-            (snapshot.state, snapshot.contents) = (State::Ready.into(), command.contents);
+            snapshot.state = State::Ready.into();
+            snapshot.contents = command.contents;
             context.event(event(&cluster, &snapshot, "stored", Verdict::Success).epoch(command.epoch));
         }
         (Some(SnapshotProgress::Failed), State::Creating) => {
-            (snapshot.state, snapshot.error) = (State::Failed.into(), command.error);
+            snapshot.state = State::Failed.into();
+            snapshot.error = command.error;
             context.event(event(&cluster, &snapshot, "failed", Verdict::Failure).epoch(command.epoch));
         }
         (Some(SnapshotProgress::Failed), State::Deleting) => snapshot.error = command.error,
@@ -130,7 +137,8 @@ fn prune(context: &mut Context<'_>, cluster: &Cluster, newest: &Snapshot) -> Res
     let retention = cluster.wanted.labels.get(RETENTION).and_then(|text| text.trim().parse().ok()).unwrap_or(DEFAULT_RETENTION);
     let kept =
         if (newest.trigger(), newest.state()) == (Trigger::Schedule, State::Ready) { retention.clamp(1, MAX_RETENTION) } else { KEPT };
-    let (snapshots, in_use) = (of_cluster(context.tables, cluster.id)?, in_use(context, cluster)?);
+    let snapshots = of_cluster(context.tables, cluster.id)?;
+    let in_use = in_use(context, cluster)?;
     let alike = snapshots.iter().filter(|snapshot| (snapshot.trigger, snapshot.state) == (newest.trigger, newest.state));
     alike.skip(kept as usize).filter(|snapshot| Some(snapshot.id) != in_use).for_each(|snapshot| mark_deleting(context, snapshot));
     Ok(())

@@ -175,7 +175,8 @@ fn has_etcd(status: Status) -> bool {
 pub fn is_due(view: &(impl View + ?Sized), cluster: &Cluster, now_ms: u64) -> Result<bool, Fault> {
     let seconds = cluster.wanted.labels.get(INTERVAL).and_then(|text| text.trim().parse::<u32>().ok());
     let Some(seconds) = seconds.filter(|seconds| *seconds >= MIN_INTERVAL_S && has_etcd(cluster.status())) else { return Ok(false) };
-    let (interval_ms, snapshots) = (u64::from(seconds) * 1000, of_cluster(view, cluster.id)?);
+    let interval_ms = u64::from(seconds) * 1000;
+    let snapshots = of_cluster(view, cluster.id)?;
     Ok(snapshots.iter().find(|snapshot| snapshot.trigger() == Trigger::Schedule).is_none_or(|last| {
         let pause_ms = if last.state() == State::Failed { interval_ms.min(RETRY_MS) } else { interval_ms };
         last.state() != State::Creating && now_ms >= last.requested_ms.saturating_add(pause_ms)

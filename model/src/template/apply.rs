@@ -16,7 +16,8 @@ use crate::{
 /// Creates a template for the actor's project.
 pub(crate) fn create(context: &mut Context<'_>, command: TemplateCreate) -> CommandResult {
     let TemplateCreate { id, spec } = command;
-    let (project_id, user_id) = (context.actor.project_id.clone(), context.actor.user_id.clone());
+    let project_id = context.actor.project_id.clone();
+    let user_id = context.actor.user_id.clone();
     insert(context, TemplateImport { id, spec, project_id, user_id, created_ms: context.wall_ms, updated_ms: None }, "created")
 }
 

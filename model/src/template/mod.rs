@@ -147,7 +147,8 @@ impl Record for Template {
         self.id.bytes().to_vec()
     }
     fn indexes(&self) -> Vec<(Index, Vec<u8>)> {
-        let (serial, name) = (self.serial.to_be_bytes(), &self.spec.name);
+        let serial = self.serial.to_be_bytes();
+        let name = &self.spec.name;
         let named = text_serial_key(name, self.serial);
         let mut rows = Vec::with_capacity(6);
         rows.extend([

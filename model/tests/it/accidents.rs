@@ -92,7 +92,8 @@ fn an_upgrade_replaces_the_users_version_label() {
 fn ids_are_kept_from_creation_and_change_only_with_a_finished_upgrade() {
     for (version, first, second) in [(12, Some("id-1"), Some("id-2")), (11, None, None)] {
         let mut world = World::at_version(version);
-        let (member, template) = (world.join(1), world.template(1, "swarm"));
+        let member = world.join(1);
+        let template = world.template(1, "swarm");
         let resolved = Some(Box::new(ResolvedIds { image: Some("id-1".to_owned()), ..ResolvedIds::default() }));
         world.done(Command::ClusterCreate(ClusterCreate { resolved, ..cluster_spec(10, template) }));
         let mut bay = Bay { epoch: world.assign(id(10), member, 1, 0), world };

@@ -78,7 +78,8 @@ fn stage(world: &World) -> Option<Stage> {
 
 /// Every request of a tenant that starts an operation on the cluster.
 fn requests(operation: u128, revision: u64) -> Vec<(Need, Command)> {
-    let (cluster, operation): (ClusterId, _) = (id(CLUSTER), id(operation));
+    let cluster: ClusterId = id(CLUSTER);
+    let operation = id(operation);
     let resize =
         |group, node_count| Command::ClusterResize(ClusterResize { id: cluster, group, node_count, operation, ..Default::default() });
     let group = NodeGroup { id: id(73), cluster, name: "new".to_owned(), role: "worker".to_owned(), ..NodeGroup::default() };
@@ -148,7 +149,8 @@ fn only_a_held_cluster_gets_newer_records_and_no_other_is_overwritten() {
         |command| command.cluster.id = id(8),
     ];
     for edit in edits {
-        let (mut command, before) = (adopt("helm", 4), objects(&world.tables));
+        let mut command = adopt("helm", 4);
+        let before = objects(&world.tables);
         edit(&mut command);
         assert!(world.try_as(admin(), hold(command)).is_err() && objects(&world.tables) == before);
     }

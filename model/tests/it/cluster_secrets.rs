@@ -239,7 +239,8 @@ fn corrupt_secrets_are_reported() {
     world.done(pair(1, Some(only_key("k", 1))));
     let damaged = |damage: &dyn Fn(&mut ClusterSecrets, &mut KeyPair, &mut Meta)| {
         let mut tables = world.tables.clone();
-        let (mut cluster_secrets, mut pair) = (cluster_secrets(&world), keypair::query::by_id(&tables, id(1)).unwrap().unwrap());
+        let mut cluster_secrets = cluster_secrets(&world);
+        let mut pair = keypair::query::by_id(&tables, id(1)).unwrap().unwrap();
         let mut meta = Meta::read(&tables).unwrap();
         record::delete(&mut tables, &cluster_secrets);
         record::delete(&mut tables, &pair);

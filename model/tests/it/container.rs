@@ -222,7 +222,8 @@ fn template_selects_the_volume_driver_and_a_volume_serves_one_container() {
     let mut world = World::new();
     for (number, driver) in [(1, "cinder"), (2, "rexray")] {
         let volume_driver = Some(driver.to_owned());
-        let (name, image_id) = (driver.to_owned(), "i".to_owned());
+        let name = driver.to_owned();
+        let image_id = "i".to_owned();
         let spec = TemplateSpec { name, coe: "swarm".to_owned(), image_id, volume_driver, ..TemplateSpec::default() };
         world.done(Command::TemplateCreate(TemplateCreate { id: id(number), spec }));
         world.cluster(9 + number, id(number));

@@ -21,7 +21,8 @@ fn running() -> (World, u64) {
     world.act(container, Kind::ContainerStart, 30).unwrap();
     world.end(id(1_000_020), epoch, State::Succeeded).unwrap();
     world.end(id(30), epoch, State::Succeeded).unwrap();
-    let (status, engine_id) = (ContainerStatus::Running.into(), Some("e".to_owned()));
+    let status = ContainerStatus::Running.into();
+    let engine_id = Some("e".to_owned());
     let containers = vec![ContainerObservation { id: container, status, engine_id, ..Default::default() }];
     world.done(Command::Observe(Observe { observations: vec![Observation { cluster, epoch, containers, ..Default::default() }] }));
     (world, epoch)
@@ -30,7 +31,8 @@ fn running() -> (World, u64) {
 /// `number` is the spec's version and the operation's ID.
 fn update(world: &World, number: u8, replicas: u32) -> Command {
     let Container { id: container, cluster, revision, spec, .. } = stored(world);
-    let (ports, restart_policy) = (vec![Port { container_port: 80, host_port: 30_000, ..Port::default() }], RestartPolicy::Always.into());
+    let ports = vec![Port { container_port: 80, host_port: 30_000, ..Port::default() }];
+    let restart_policy = RestartPolicy::Always.into();
     let spec = ContainerSpec { version: number.into(), replicas: Some(replicas), ports, restart_policy, ..spec };
     let target = ContainerCreate { id: container, cluster, spec, operation: id(number.into()), ..Default::default() };
     Command::ContainerRollout(ContainerRollout { expected_revision: revision, target })
@@ -59,7 +61,8 @@ fn only_a_finished_update_settles_and_a_failed_one_keeps_the_container_wanted() 
 fn former_host_ports_are_free_only_after_a_successful_update() {
     let (mut world, epoch) = running();
     let ports = vec![Port { container_port: 80, host_port: 30_002, ..Port::default() }];
-    let (cluster, spec) = (stored(&world).cluster, ContainerSpec { ports, ..ContainerSpec::default() });
+    let cluster = stored(&world).cluster;
+    let spec = ContainerSpec { ports, ..ContainerSpec::default() };
     let rival = Command::ContainerCreate(ContainerCreate { id: id(21), cluster, spec, operation: id(70), ..Default::default() });
     for (number, replicas, end) in [(40, 3, State::Succeeded), (41, 1, State::Failed), (42, 3, State::Failed), (43, 2, State::Succeeded)] {
         world.done(update(&world, number, replicas));
@@ -78,12 +81,14 @@ fn healing_needs_a_restart_policy_the_current_epoch_and_a_pause() {
     assert_eq!(world.refused(heal(epoch, 60)).code, "heal-not-due");
     world.end(id(40), epoch, State::Succeeded).unwrap();
     assert_ne!(world.refused(heal(epoch - 1, 60)).code, "heal-not-due");
-    let (kind, command) = (Kind::ContainerExecute.into(), Some("sleep 600".to_owned()));
+    let kind = Kind::ContainerExecute.into();
+    let command = Some("sleep 600".to_owned());
     world.done(Command::ContainerAct(ContainerAct { id: id(20), kind, operation: id(59), timeout_ms: 0, command }));
     world.done(heal(epoch, 60));
     world.end(id(60), epoch, State::Failed).unwrap();
     let mut container = stored(&world);
     assert_eq!([4999, 5000].map(|later| container.may_heal(container.healed_ms + later)), [false, true]);
-    (container.exit_code, container.spec.restart_policy) = (Some(0), RestartPolicy::OnFailure.into());
+    container.exit_code = Some(0);
+    container.spec.restart_policy = RestartPolicy::OnFailure.into();
     assert!(!container.may_heal(u64::MAX));
 }

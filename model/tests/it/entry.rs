@@ -30,7 +30,8 @@ fn garbage_is_a_fault() {
 fn text_invalid_in_a_key_is_refused() {
     let mut world = World::new();
     let (cluster, _) = world.ready();
-    let (name, fine) = ("a\0b".to_owned(), "a".to_owned());
+    let name = "a\0b".to_owned();
+    let fine = "a".to_owned();
     let mut create = cluster_spec(11, id(1));
     create.spec.name.clone_from(&name);
     let spec = ContainerSpec { name: name.clone(), image: fine.clone(), ..ContainerSpec::default() };

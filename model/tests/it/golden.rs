@@ -111,9 +111,12 @@ pub(crate) fn record(entry: &Entry<'_>) {
 
 /// Replays a log and returns the number of its entries, or a description of the first one that differs.
 fn replay(mut log: impl BufRead) -> Result<usize, String> {
-    let (mut replica, mut test, mut entries) = (Replica::default(), String::new(), 0);
+    let mut replica = Replica::default();
+    let mut test = String::new();
+    let mut entries = 0;
     // A log has hundreds of megabytes, so the buffers are reused.
-    let (mut line, mut payload) = (String::new(), Vec::new());
+    let mut line = String::new();
+    let mut payload = Vec::new();
     loop {
         line.clear();
         if log.read_line(&mut line).unwrap() == 0 {
@@ -121,7 +124,8 @@ fn replay(mut log: impl BufRead) -> Result<usize, String> {
         }
         let line = line.trim_end();
         if let Some(name) = line.strip_prefix("# ") {
-            (replica, test) = (Replica::default(), name.to_owned());
+            replica = Replica::default();
+            test = name.to_owned();
             continue;
         }
         let (line, expected) = line.rsplit_once(' ').unwrap();

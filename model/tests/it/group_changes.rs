@@ -39,12 +39,16 @@ fn two_groups() -> Bay {
 }
 
 fn resize_gpu(node_count: u32, remove: &str, operation: u128) -> Command {
-    let (group, remove, operation) = (Some(id(GPU)), vec![remove.to_owned()], id(operation));
+    let group = Some(id(GPU));
+    let remove = vec![remove.to_owned()];
+    let operation = id(operation);
     Command::ClusterResize(ClusterResize { id: id(10), group, node_count, remove, operation, ..ClusterResize::default() })
 }
 
 fn patch_workers(node_count: u32, operation: u128, rollback: Option<u128>) -> Command {
-    let (node_count, operation, rollback) = (Some(node_count), id(operation), rollback.map(id));
+    let node_count = Some(node_count);
+    let operation = id(operation);
+    let rollback = rollback.map(id);
     Command::ClusterUpdate(ClusterUpdate { id: id(10), node_count, operation, rollback, ..ClusterUpdate::default() })
 }
 
@@ -113,7 +117,8 @@ fn a_node_is_named_in_any_of_magnums_ways_and_never_by_mistake() {
     let mut bay = Bay::with(&[]);
     see(&mut bay, vec![node(0, 10), node(1, 11), machine("m1")]);
     let server_name = format!("jeroboam-{}-minion-0", bay.cluster().id);
-    let (provider_id, own_id) = (format!("openstack:///{}", server(0)), node(0, 10).id.to_string());
+    let provider_id = format!("openstack:///{}", server(0));
+    let own_id = node(0, 10).id.to_string();
     for entry in [&server(0), &server(0).to_uppercase(), &provider_id, &own_id, "0", "minion-000000", &server_name, "10.0.0.10"] {
         let mut bay = Bay { world: bay.world.clone(), epoch: bay.epoch };
         bay.resize(1, &[entry], 0, 50).unwrap();

@@ -72,7 +72,8 @@ fn new_incarnation_restarts_its_sequence() {
 #[test]
 fn proposals_may_come_in_any_order() {
     let mut world = World::new();
-    let (third, first) = (world.propose(&from(1, 1, 3, create(3))), world.propose(&from(1, 1, 1, create(1))));
+    let third = world.propose(&from(1, 1, 3, create(3)));
+    let first = world.propose(&from(1, 1, 1, create(1)));
     assert_eq!(world.propose(&from(1, 1, 3, create(3))).outcome, third.outcome);
     assert_eq!(world.propose(&from(1, 1, 1, create(1))).outcome, first.outcome);
     // A state that predates this field derives the latest proposal from the window.

@@ -59,7 +59,8 @@ fn a_ledger_needs_cluster_version_13() {
 #[test]
 fn the_provisioners_secret_needs_the_current_data_key_and_is_reencrypted_with_the_others() {
     let mut world = World::new();
-    let (member, template) = (world.join(1), world.template(1, "kubernetes"));
+    let member = world.join(1);
+    let template = world.template(1, "kubernetes");
     world.done(Command::ClusterCreate(ClusterCreate { secrets: Some(secrets("k", 1, 1)), ..cluster_spec(10, template) }));
     let epoch = world.assign(id(10), member, 1, 0);
     let store = |data_key| {
@@ -92,7 +93,8 @@ fn a_resync_stores_rows_and_groups_together_or_not_at_all() {
         ..NodeGroup::default()
     };
     let resync = |epoch, revision, new: &[NodeGroup]| {
-        let (rows, groups) = (vec![change("head", Some(revision), Some("1"))], [std::slice::from_ref(&workers), new].concat());
+        let rows = vec![change("head", Some(revision), Some("1"))];
+        let groups = [std::slice::from_ref(&workers), new].concat();
         Command::ClusterResync(ClusterResync {
             id: id(10),
             expected_revision: 0,

@@ -105,7 +105,8 @@ fn a_template_is_found_by_name_as_a_full_scan_finds_it() {
 fn a_name_that_other_projects_use_costs_nothing() {
     let mut tables = MemoryTables::default();
     for serial in 1..=OBJECTS {
-        let (name, project) = (|| "web".to_owned(), || if serial == OBJECTS / 2 { "own" } else { "other" }.to_owned());
+        let name = || "web".to_owned();
+        let project = || if serial == OBJECTS / 2 { "own" } else { "other" }.to_owned();
         let number = serial.into();
         let spec = TemplateSpec { name: name(), ..Default::default() };
         record::put(&mut tables, &Template { id: id(number), serial, project_id: project(), spec, ..Default::default() }).unwrap();
@@ -122,7 +123,9 @@ fn a_name_that_other_projects_use_costs_nothing() {
         let spec = WorkloadSpec { kind: WorkloadKind::Pod.into(), name: name(), ..Default::default() };
         record::put(&mut tables, &Workload { id: id(number), serial, project_id: project(), spec, ..Default::default() }).unwrap();
     }
-    let (view, web, own) = (Counting { tables: &tables, looked: Cell::new(0) }, Ident::Name("web"), Scope::Project("own"));
+    let view = Counting { tables: &tables, looked: Cell::new(0) };
+    let web = Ident::Name("web");
+    let own = Scope::Project("own");
     assert!(matches!(template::query::find(&view, web, own), Ok(Found::One(_))));
     assert!(matches!(cluster::query::find(&view, web, own), Ok(Found::One(_))));
     assert!(matches!(container::query::find(&view, web, own), Ok(Found::One(_))));
@@ -154,7 +157,8 @@ fn templates_in_order_of_names_cost_a_page() {
 fn clusters_and_containers_in_order_of_names_cost_a_page() {
     let mut tables = MemoryTables::default();
     for serial in 1..=2 * OBJECTS {
-        let (name, project_id) = (name(serial / 2), format!("p{}", serial % 2));
+        let name = name(serial / 2);
+        let project_id = format!("p{}", serial % 2);
         let wanted = cluster::ClusterSpec { name: name.clone(), ..Default::default() };
         let made = cluster::Cluster { id: id(serial.into()), serial, project_id: project_id.clone(), wanted, ..Default::default() };
         record::put(&mut tables, &made).unwrap();
@@ -181,7 +185,8 @@ fn clusters_and_containers_in_order_of_names_cost_a_page() {
 fn federations_key_pairs_and_workloads_in_order_of_names_cost_a_page() {
     let mut tables = MemoryTables::default();
     for serial in 1..=2 * OBJECTS {
-        let (name, project_id) = (name(serial / 2), format!("p{}", serial % 2));
+        let name = name(serial / 2);
+        let project_id = format!("p{}", serial % 2);
         let made = Federation { id: id(serial.into()), serial, project_id: project_id.clone(), name: name.clone(), ..Default::default() };
         record::put(&mut tables, &made).unwrap();
         let spec = KeyPairSpec { name: (serial % 5 != 0).then(|| name.clone()), ..Default::default() };

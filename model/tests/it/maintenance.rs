@@ -19,7 +19,8 @@ fn cluster(world: &World) -> Cluster {
 fn change(world: &World, operation: u128, edit: impl FnOnce(&mut Target)) -> Command {
     let mut target = Box::new(Target::of(&cluster(world), &nodegroup::query::of_cluster(&world.tables, id(10)).unwrap()));
     edit(&mut target);
-    let (expected_revision, operation) = (cluster(world).revision, id(operation));
+    let expected_revision = cluster(world).revision;
+    let operation = id(operation);
     Command::ClusterChange(ClusterChange {
         id: id(10),
         expected_revision,
@@ -32,7 +33,8 @@ fn change(world: &World, operation: u128, edit: impl FnOnce(&mut Target)) -> Com
 
 fn report(world: &World, number: u128, epoch: u64, progress: SnapshotProgress) -> SnapshotReport {
     let attempts = snapshot::by_id(&world.tables, id(10), id(number)).unwrap().unwrap().attempts;
-    let (contents, error) = (Some(Contents::default()), Some("no space".to_owned()));
+    let contents = Some(Contents::default());
+    let error = Some("no space".to_owned());
     SnapshotReport { cluster: id(10), snapshot: id(number), epoch, attempts, progress: progress.into(), contents, error }
 }
 
@@ -53,7 +55,8 @@ fn a_change_is_stored_only_when_it_succeeds_and_keeps_a_queued_resize() {
     let mut world = World::new();
     let (_, epoch) = world.ready();
     let edit = |target: &mut Target| (target.spec.flavor_id, target.master_count, target.spec.name) = (Some("large".into()), 3, "x".into());
-    let (before, stale) = (cluster(&world).wanted, change(&world, 3, edit));
+    let before = cluster(&world).wanted;
+    let stale = change(&world, 3, edit);
     assert_eq!(world.refused(change(&world, 1, |target| target.master_count = 2)).class(), Class::Invalid);
     world.done(change(&world, 1, edit));
     world.end(id(1), epoch, State::Failed).unwrap();
@@ -91,7 +94,8 @@ fn a_report_needs_the_current_epoch_and_attempt_and_a_deleted_cluster_leaves_no_
     let mut world = World::new();
     let (_, former) = world.ready();
     take(&mut world, 1, (Trigger::Manual, former), SnapshotProgress::Beginning);
-    let (late, member) = (report(&world, 1, former, SnapshotProgress::Stored), world.join(1));
+    let late = report(&world, 1, former, SnapshotProgress::Stored);
+    let member = world.join(1);
     let epoch = world.assign(id(10), member, 1, former);
     assert_eq!(world.refused(Command::SnapshotReport(late.clone())).class(), Class::Stale);
     assert_eq!(world.refused(Command::SnapshotReport(SnapshotReport { epoch, attempts: 1, ..late.clone() })).class(), Class::Conflict);
@@ -123,7 +127,8 @@ fn a_schedule_waits_for_its_interval_and_repeats_a_failure_sooner() {
 fn an_expired_template_gets_no_new_cluster_and_a_successor_stays() {
     let mut world = World::new();
     world.ready();
-    let (next, other) = (world.template(2, "swarm"), world.template(3, "kubernetes"));
+    let next = world.template(2, "swarm");
+    let other = world.template(3, "kubernetes");
     let set = |template, support: Support, successor| Command::CatalogSet(CatalogSet { template, support: support.into(), successor });
     world.done(set(next, Support::Expired, Some(id(1))));
     for successor in [next, other, id(1)] {

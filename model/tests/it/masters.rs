@@ -34,7 +34,9 @@ fn three_masters() -> Bay {
 }
 
 fn replace(bay: &mut Bay, node_count: u32, remove: &[&str], operation: u128) -> Result<Done, Refusal> {
-    let (group, remove, operation) = (Some(id(MASTER)), remove.iter().map(|name| (*name).to_owned()).collect(), id(operation));
+    let group = Some(id(MASTER));
+    let remove = remove.iter().map(|name| (*name).to_owned()).collect();
+    let operation = id(operation);
     bay.world.ask(Command::ClusterResize(ClusterResize { id: id(10), group, node_count, remove, operation, ..ClusterResize::default() }))
 }
 

@@ -13,7 +13,8 @@ use model::{
 use crate::world::{World, id};
 
 fn begin(operation: OperationId, epoch: u64) -> Command {
-    let (name, target) = ("network.create".to_owned(), "jeroboam-10".to_owned());
+    let name = "network.create".to_owned();
+    let target = "jeroboam-10".to_owned();
     Command::StepBegin(StepBegin { operation, epoch, name, target, effect_ms: 5_000, goes_on: false, batch: false, progress: None })
 }
 
@@ -183,7 +184,8 @@ fn failed_attempts_keep_their_messages_up_to_a_limit() {
 fn redeclared_attempt_is_not_counted_again() {
     let (mut world, epoch) = World::begun();
     let again = |epoch| {
-        let (name, target) = ("network.create".to_owned(), "jeroboam-10".to_owned());
+        let name = "network.create".to_owned();
+        let target = "jeroboam-10".to_owned();
         Command::StepBegin(StepBegin {
             operation: id(CREATE),
             epoch,

@@ -52,7 +52,8 @@ fn quotas_are_listed_page_by_page() {
     let mut tables = MemoryTables::default();
     for serial in 1..=30_u64 {
         // Two resources, so that a project has more than one.
-        let (project_id, resource) = (format!("p{}", (31 - serial) / 2), format!("r{}", serial % 2));
+        let project_id = format!("p{}", (31 - serial) / 2);
+        let resource = format!("r{}", serial % 2);
         record::put(&mut tables, &Quota { serial, project_id, resource, ..Quota::default() }).unwrap();
     }
     let serials =
@@ -103,7 +104,9 @@ fn with_cluster(mut world: World) -> (World, u64) {
 }
 
 fn create(resource: Resource, number: u128) -> Command {
-    let (cluster, name, operation) = (id(10), format!("n{number}"), id(1_000_000 + number));
+    let cluster = id(10);
+    let name = format!("n{number}");
+    let operation = id(1_000_000 + number);
     let workload = |kind: WorkloadKind| {
         let spec = WorkloadSpec { kind: kind.into(), namespace: "default".to_owned(), name: name.clone(), ..WorkloadSpec::default() };
         Command::WorkloadCreate(WorkloadCreate { id: id(number), cluster, spec, operation, timeout_ms: 60_000, ..Default::default() })

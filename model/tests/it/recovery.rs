@@ -93,7 +93,8 @@ fn a_second_resize_replaces_the_target_of_the_first() {
 
 /// The commands that begin a step and report its success. The operation may be superseded between them.
 fn step(operation: u128, epoch: u64) -> [Command; 2] {
-    let (name, target) = ("provision".to_owned(), "jeroboam-10".to_owned());
+    let name = "provision".to_owned();
+    let target = "jeroboam-10".to_owned();
     let begin = StepBegin {
         operation: id(operation),
         epoch,
@@ -299,7 +300,8 @@ fn earlier_group_deletion_does_not_count_as_bay_deletion() {
     world.done(Command::NodeGroupCreate(NodeGroupCreate { group, operation: id(31), warning: None }));
     world.end(id(31), epoch, State::Succeeded).unwrap();
     world.done(Command::NodeGroupDelete(NodeGroupDelete { id: id(30), expected_revision: 0, operation: id(32) }));
-    let (name, target) = ("provision".to_owned(), "jeroboam-10/nodes/1".to_owned());
+    let name = "provision".to_owned();
+    let target = "jeroboam-10/nodes/1".to_owned();
     world.done(Command::StepBegin(StepBegin { operation: id(32), epoch, name, target, ..StepBegin::default() }));
     let [_, removed] = step(32, epoch);
     world.done(removed);

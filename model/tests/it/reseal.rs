@@ -24,7 +24,8 @@ fn pair(number: u128, data_key: u8) -> Command {
 /// Cluster 10 during its creation, with three CAs, a trustor and a key pair; and its owner's epoch.
 fn begun() -> (World, u64) {
     let mut world = World::new();
-    let (member, template) = (world.join(1), world.template(1, "kubernetes"));
+    let member = world.join(1);
+    let template = world.template(1, "kubernetes");
     let mut secrets = Secrets { trustor: Some(Trustor { token: old(), password: old() }), ..secrets("k", 1, 1) };
     secrets.authorities.iter_mut().for_each(|authority| authority.key = old());
     world.done(Command::ClusterCreate(ClusterCreate { secrets: Some(secrets), ..cluster_spec(10, template) }));
@@ -42,7 +43,8 @@ fn reseal(world: &World) -> Command {
     let mut contents = contents(world);
     let secrets =
         contents.secrets().map(|(field, _)| Reencrypted { encrypted: Encrypted { bytes: field.clone().into() }, field }).collect();
-    let (expected_revision, data_key) = (contents.cluster_secrets.revision, only_key("k", 2).data_key);
+    let expected_revision = contents.cluster_secrets.revision;
+    let data_key = only_key("k", 2).data_key;
     Command::SecretsReseal(SecretsReseal { cluster: id(10), expected_revision, data_key, secrets })
 }
 

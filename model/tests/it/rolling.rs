@@ -149,7 +149,9 @@ impl Bay {
     }
 
     pub(crate) fn heal(&mut self, name: &str, operation: u128) -> Result<Done, Refusal> {
-        let (node, epoch, operation) = (machine(name).id, self.epoch, id(operation));
+        let node = machine(name).id;
+        let epoch = self.epoch;
+        let operation = id(operation);
         self.world.ask(Command::ClusterHeal(ClusterHeal { id: id(10), epoch, node, operation }))
     }
 
@@ -167,7 +169,8 @@ fn removal_order_is_named_then_down_then_newest() {
     let mut bay = Bay::with(&["w1", "w2!", "w3", "w4", "m1"]);
     bay.resize(1, &["node-w1"], 0, 50).unwrap();
     assert_eq!(names(&bay.roll(50).waiting), ["w1", "w2", "w4"]);
-    let (operation, group) = (bay.operation(50), bay.group(WORKER));
+    let operation = bay.operation(50);
+    let group = bay.group(WORKER);
     assert_eq!((operation.kind(), operation.previous_node_count, group.node_count), (Kind::ClusterResize, Some(2), 1));
     assert_eq!((group.status(), bay.group(MASTER).status()), (Status::UpdateInProgress, Status::CreateComplete));
     bay.begin(50).unwrap();
@@ -307,7 +310,8 @@ fn waiting_upgrade_names_its_nodes() {
     bay.end(50, StepOutcome::Done);
     bay.see(&["w1", "w2", "w3!", "m1"]);
     assert_eq!(bay.begin(50).unwrap_err().code, "machines-out-of-service");
-    let (group, down) = ("default-worker".to_owned(), vec!["node-w3".to_owned()]);
+    let group = "default-worker".to_owned();
+    let down = vec!["node-w3".to_owned()];
     assert_eq!(bay.held(50), Some(Blocked::Full { group, down, most: 1 }));
     bay.see(&["w1", "w2", "w3", "m1"]);
     assert_eq!(bay.held(50), None);

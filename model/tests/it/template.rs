@@ -52,7 +52,8 @@ fn template_is_created_updated_and_deleted() {
 
 #[test]
 fn import_keeps_owner_and_times_and_needs_version_10() {
-    let (project_id, user_id) = ("p2".to_owned(), "u2".to_owned());
+    let project_id = "p2".to_owned();
+    let user_id = "u2".to_owned();
     let new = TemplateImport { id: id(1), spec: spec("a"), project_id, user_id, created_ms: 7, updated_ms: Some(9) };
     let import = || Command::TemplateImport(new.clone());
     let mut world = World::at_version(9);

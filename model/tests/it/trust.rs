@@ -53,7 +53,9 @@ fn step(world: &mut World, at: (u128, u64), name: &str, end: StepEnd) {
 }
 
 fn begin(world: &mut World, (operation, epoch): (u128, u64), name: &str) {
-    let (operation, name, target) = (id(operation), name.to_owned(), "jeroboam-10".to_owned());
+    let operation = id(operation);
+    let name = name.to_owned();
+    let target = "jeroboam-10".to_owned();
     world.done(Command::StepBegin(StepBegin {
         operation,
         epoch,
@@ -95,7 +97,8 @@ fn recording_the_trust_wipes_the_token() {
     assert!(kept(&world) && operation(&world, CREATE).trustor.is_some());
     delegate(&mut world, (CREATE, epoch), "t1");
     assert!(!kept(&world));
-    let (create, cluster_secrets) = (operation(&world, CREATE), secrets_of(&world));
+    let create = operation(&world, CREATE);
+    let cluster_secrets = secrets_of(&world);
     assert!(create.open() && create.trustor.is_none());
     let trust = cluster_secrets.trust.unwrap();
     assert_eq!((trust.trust_id.as_str(), trust.trustee_user_id.as_str()), ("t1", "user of t1"));
@@ -198,7 +201,8 @@ fn revoked_trust_is_not_a_leftover() {
         let (mut world, epoch) = begun();
         delegate(&mut world, (CREATE, epoch), "t1");
         world.done(delete(60, true));
-        let (outcome, ends) = (StepOutcome::Failed.into(), Some(State::Succeeded.into()));
+        let outcome = StepOutcome::Failed.into();
+        let ends = Some(State::Succeeded.into());
         step(
             &mut world,
             (60, epoch),

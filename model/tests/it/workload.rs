@@ -25,7 +25,8 @@ fn begun() -> (World, ClusterId, u64) {
 }
 
 fn spec(kind: WorkloadKind, name: &str) -> WorkloadSpec {
-    let (namespace, manifest) = ("default".to_owned(), format!("name: {name}"));
+    let namespace = "default".to_owned();
+    let manifest = format!("name: {name}");
     WorkloadSpec { kind: kind.into(), namespace, name: name.to_owned(), manifest, ..WorkloadSpec::default() }
 }
 
@@ -142,7 +143,8 @@ fn failed_create_is_marked_and_failed_update_is_reverted() {
 fn a_refused_create_frees_the_name_unless_an_update_waits() {
     let (mut world, cluster, epoch) = begun();
     let refuse = |world: &mut World| {
-        let (state, failure) = (State::Failed.into(), operation::Failure::Refused.into());
+        let state = State::Failed.into();
+        let failure = operation::Failure::Refused.into();
         world.done(Command::OperationEnd(OperationEnd { operation: id(1_000_020), epoch, state, failure, ..OperationEnd::default() }));
     };
     world.done(create(cluster, 20, spec(WorkloadKind::Pod, "web")));
@@ -163,7 +165,8 @@ fn a_stored_manifest_is_encrypted_only_as_it_was_read() {
     world.done(create(cluster, 20, spec(WorkloadKind::Pod, "web")));
     let envelope = Envelope { field: "f".to_owned(), ..Envelope::default() };
     let encrypt = |world: &World, data_key| {
-        let (Workload { id, revision: expected_revision, .. }, data_key) = (stored(world, 20).unwrap(), only_key("k", data_key).data_key);
+        let Workload { id, revision: expected_revision, .. } = stored(world, 20).unwrap();
+        let data_key = only_key("k", data_key).data_key;
         Command::SpecEncrypt(SpecEncrypt { object: id.bytes().to_vec(), expected_revision, data_key, envelope: envelope.clone() })
     };
     let late = encrypt(&world, 1);

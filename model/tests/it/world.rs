@@ -108,15 +108,18 @@ impl World {
         }
         crate::golden::record(&entry);
         assert_eq!(apply(&mut self.tables, &entry), Ok(previewed));
-        (self.index, self.at_ms) = (entry.index, entry.at_ms);
+        self.index = entry.index;
+        self.at_ms = entry.at_ms;
     }
 
     /// Applies proposals as one entry, in place.
     pub(crate) fn bundle(&mut self, proposals: &[Proposal]) -> Vec<Applied> {
-        (self.index, self.at_ms) = (self.index + 1, self.at_ms + 1);
+        self.index = self.index + 1;
+        self.at_ms = self.at_ms + 1;
         let encoded = Vec::from_iter(proposals.iter().map(Proposal::encode_to_vec));
         let payload = model::bundle::pack(encoded.iter().map(Vec::as_slice));
-        let (entry, mut all) = (Entry { index: self.index, term: 1, at_ms: self.at_ms, payload: &payload }, Vec::new());
+        let entry = Entry { index: self.index, term: 1, at_ms: self.at_ms, payload: &payload };
+        let mut all = Vec::new();
         crate::golden::record(&entry);
         model::apply_all(&mut self.tables, &entry, &mut |proposal, applied| {
             assert_eq!(proposal, encoded[all.len()]);

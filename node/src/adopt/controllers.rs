@@ -173,7 +173,8 @@ impl<'a> Controllers<'a> {
             conditions.any(|condition| condition["type"] == "Paused" && condition["status"] != "True")
         };
         let mut addons = self.addons().map(|(_, addon)| addon).chain([self.cluster()]).filter(|object| object["spec"]["paused"] != true);
-        let (sets, autoscalers) = (self.resource_sets().await?, self.autoscalers().await?);
+        let sets = self.resource_sets().await?;
+        let autoscalers = self.autoscalers().await?;
         let mut sets = sets.iter().filter(|set| set["metadata"]["annotations"].get(PAUSED).is_none());
         let mut autoscalers =
             autoscalers.iter().filter(|found| found["spec"]["replicas"] != 0 || found["status"]["replicas"].as_u64() > Some(0));

@@ -79,7 +79,8 @@ impl MagnumHost {
     }
 
     async fn call<T: DeserializeOwned>(&self, action: &str, mut request: Value) -> Result<T, String> {
-        (request["action"], request["config_files"]) = (action.into(), json!(self.config_files));
+        request["action"] = action.into();
+        request["config_files"] = json!(self.config_files);
         let program = format!("{PROGRAM}\nmain(\"{}\")\n", STANDARD.encode(request.to_string()));
         let ran = tokio::time::timeout(TIMEOUT, self.run(program)).await;
         let ran = ran.map_err(|_| format!("--magnum-python has not ended within {} s", TIMEOUT.as_secs()))?;

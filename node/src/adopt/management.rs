@@ -94,8 +94,9 @@ impl Management {
     pub(super) async fn read(&self, name: &str, objects: &mut Vec<Value>) -> Result<(), Error> {
         objects.extend(self.clusters(name).await?);
         let [cluster] = objects.as_slice() else { return Ok(()) };
-        let (name, namespace, is_chart) =
-            (encoded(name), namespace_of(cluster), cluster["metadata"]["labels"].get("helm.sh/chart").is_some());
+        let name = encoded(name);
+        let namespace = namespace_of(cluster);
+        let is_chart = cluster["metadata"]["labels"].get("helm.sh/chart").is_some();
         for addons in ["helmreleases", "manifests"].into_iter().filter(|_| is_chart) {
             objects.extend(self.get(&format!("{DEFINITIONS}/{addons}.addons.stackhpc.com")).await?);
             objects.extend(self.list(&format!("{ADDONS}/{namespace}/{addons}?labelSelector={ADDON_LABEL}%3D{name}")).await?);

@@ -146,7 +146,8 @@ impl Report {
 
     pub(crate) fn text(&self) -> String {
         let changed = self.clusters.iter().filter(|outcome| outcome.error.is_none() && !outcome.actions.is_empty()).count();
-        let (done, unchanged) = (if self.plan { "planned" } else { "done" }, self.clusters.len() - changed - self.failures());
+        let done = if self.plan { "planned" } else { "done" };
+        let unchanged = self.clusters.len() - changed - self.failures();
         let mut lines = Vec::new();
         for Outcome { uuid, name, actions, notes, error } in &self.clusters {
             let result = if error.is_some() {

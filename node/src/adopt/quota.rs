@@ -6,7 +6,8 @@ use serde_json::Value;
 
 /// Describes the first of Nova's limits that is too low. With unified limits, Nova shows 0 for one that is not set.
 pub(super) async fn shortage(session: &Session, project: &str, servers: &[&String]) -> Result<Option<String>, Error> {
-    let (mut cores, mut memory) = (0, 0);
+    let mut cores = 0;
+    let mut memory = 0;
     for id in servers {
         let server = Collection::SERVERS.show(session, id, "").await?.unwrap_or_default();
         cores += server["flavor"]["vcpus"].as_i64().unwrap_or(0);

@@ -44,7 +44,8 @@ impl Sink for File {
         let lines = self.encoder.lines(events)?;
         let records = u64::try_from(lines.len()).unwrap_or(u64::MAX);
         if records > 0 {
-            let (settings, writing) = (self.settings.clone(), Arc::clone(&self.writing));
+            let settings = self.settings.clone();
+            let writing = Arc::clone(&self.writing);
             let written = tokio::task::spawn_blocking(move || {
                 let _alone = writing.lock().unwrap_or_else(PoisonError::into_inner);
                 append(&settings, &(lines.join("\n") + "\n"))

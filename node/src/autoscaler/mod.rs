@@ -88,7 +88,8 @@ impl AutoscalerServer {
     pub(crate) async fn run(server: Option<Self>, handle: Handle, stop: CancellationToken) {
         let Some(Self { mut listener, settings, per_source, tls }) = server else { return };
         let shared = Arc::new(Shared { handle: handle.fail_fast(), tls, clusters: Mutex::default() });
-        let (sources, mut tasks) = (Arc::<SourceLimit>::default(), JoinSet::new());
+        let sources = Arc::<SourceLimit>::default();
+        let mut tasks = JoinSet::new();
         while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
             while tasks.try_join_next().is_some() {}
             let Ok((io, from)) = accepted.inspect_err(|error| tracing::warn!(%error, "failed to accept an autoscaler's connection")) else {

@@ -185,7 +185,8 @@ impl Provider {
         name: &str,
         plan: impl Fn(&Group) -> Result<Option<Resize>, String>,
     ) -> Result<Option<Write>, Status> {
-        let (group, platform) = (snapshot.group(name)?, self.handle.platform());
+        let group = snapshot.group(name)?;
+        let platform = self.handle.platform();
         let Some(Resize { node_count, remove }) = plan(group).map_err(Status::failed_precondition)? else { return Ok(None) };
         snapshot.check_growth(node_count.saturating_sub(group.spec.node_count)).map_err(Status::failed_precondition)?;
         let resize = ClusterResize {
@@ -197,7 +198,8 @@ impl Provider {
             max_batch_size: 0,
             operation: OperationId::new(platform.id()),
         };
-        let (project_id, request_id) = (snapshot.cluster.project_id.clone(), format!("req-{}", platform.rng.uuid()));
+        let project_id = snapshot.cluster.project_id.clone();
+        let request_id = format!("req-{}", platform.rng.uuid());
         let actor = Actor { project_id, user_id: USER.to_owned(), request_id, ..Actor::default() };
         Ok(Some(Write { command: Command::ClusterResize(resize), actor: Some(actor), key: None }))
     }

@@ -42,7 +42,8 @@ impl Write for ChannelWriter {
 
 /// Starts a backup for `user`. Dropping the stream ends it.
 pub(crate) async fn send(backups: &Backups, user: String) -> Result<BoxStream<'static, io::Result<Bytes>>, String> {
-    let (started, (sender, mut receiver)) = (backups.start().await?, mpsc::channel(1));
+    let started = backups.start().await?;
+    let (sender, mut receiver) = mpsc::channel(1);
     tracing::info!(user, "sending a backup through the API");
     let written = started.write(BufWriter::with_capacity(BUFFER_BYTES, ChannelWriter(sender, Handle::current())));
     let failure = written.map(move |result| {

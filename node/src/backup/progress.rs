@@ -39,7 +39,8 @@ impl<R: Read> Progress<R> {
         let percent = self.total.and_then(|total| self.done.saturating_mul(100).checked_div(total));
         let line = format!("{}: {}{}", self.action, size(self.done), percent.map(|percent| format!(" ({percent}%)")).unwrap_or_default());
         note(&if self.terminal { format!("\r{line:<40}") } else { line + "\n" });
-        (self.reported, self.line_open) = (Instant::now(), self.terminal);
+        self.reported = Instant::now();
+        self.line_open = self.terminal;
     }
 }
 

@@ -102,7 +102,8 @@ impl Scheduler {
         let started = self.backups.start().await?;
         let created = timestamp(started.backup.header().created_ms);
         let path = self.files.path(created);
-        let (files, reserve) = (self.files.clone(), self.backups.reserve.clone());
+        let files = self.files.clone();
+        let reserve = self.backups.reserve.clone();
         let target = blocking(move || files.create(created).and_then(|mut target| target.respect(&reserve).map(|()| target))).await?;
         let (summary, target) = started.write(target).await?;
         blocking(move || target.finish()).await?;

@@ -41,15 +41,18 @@ impl PeerCertificate {
     /// # Errors
     /// Fails if a file is missing, or the files do not belong together.
     pub(crate) fn load(directory: &Path) -> Result<Self, Error> {
-        let (ca_path, path) = (directory.join(CA_CERTIFICATE), directory.join(CERTIFICATE));
-        let (ca, chain) = (read_certificates(&ca_path)?, read_certificates(&path)?);
+        let ca_path = directory.join(CA_CERTIFICATE);
+        let path = directory.join(CERTIFICATE);
+        let ca = read_certificates(&ca_path)?;
+        let chain = read_certificates(&path)?;
         let tls = PeerTls::from_pem(ca.as_bytes(), chain.as_bytes(), read_key(&directory.join(KEY))?.as_bytes())
             .map_err(|error| Error::Certificates(format!("{}: {error}", directory.display())))?;
         let validity = Validity::of_file(&path, &chain)?;
         let chain = parse(&chain);
         // The period has a check of its own, so the chain is verified at a time within it.
         verify(parse(&ca), &chain, now_s().min(validity.until_s).max(validity.from_s)).map_err(|error| {
-            let (path, ca) = (path.display(), ca_path.display());
+            let path = path.display();
+            let ca = ca_path.display();
             Error::Certificates(format!("the certificate {path} cannot be verified with {ca} ({error}); install files of the same CA"))
         })?;
         let holder = chain.first().and_then(holder);
@@ -98,7 +101,8 @@ impl PeerCertificate {
             let new = Self::load(&directory)?;
             new.require_own(group, member)?;
             in_use.check_replacement(&path, new.validity)?;
-            let (tls, in_use) = (tls.clone(), in_use.clone());
+            let tls = tls.clone();
+            let in_use = in_use.clone();
             Ok(move || {
                 tls.replace(&new.tls);
                 in_use.set(new.validity);

@@ -83,7 +83,9 @@ mod tests {
     #[test]
     fn only_a_current_certificate_replaces_another() {
         let around_now = |from_s, until_s| Validity { from_s: now_s() + from_s, until_s: now_s() + until_s };
-        let (path, expired, current) = (Path::new("a.pem"), around_now(-200, -100), around_now(-200, 100));
+        let path = Path::new("a.pem");
+        let expired = around_now(-200, -100);
+        let current = around_now(-200, 100);
         let in_use = ValidityInUse::new(path, expired);
         in_use.check_replacement(path, expired).unwrap();
         in_use.check_replacement(path, current).unwrap();

@@ -190,7 +190,8 @@ impl Source {
 impl Restore {
     async fn run(&self, common: &Common, stop: CancellationToken) -> Result<RestoreReport, Error> {
         let layers = Layers::load(&common.sources(Vec::new())?)?;
-        let (file, directory) = (&self.file, layers.data_dir()?);
+        let file = &self.file;
+        let directory = layers.data_dir()?;
         let peer = self.peer.clone().map_or_else(|| layers.peer_address(), Ok)?;
         if !config::is_dialable(&peer) {
             return Err(config::Error(format!("{peer:?} is not a peer address; write --peer HOST:PORT")).into());
@@ -264,7 +265,8 @@ fn refused<E: std::fmt::Display>(file: &Path) -> impl FnOnce(E) -> Error {
 fn cancel_on_signal() -> Result<CancellationToken, Error> {
     let stop = CancellationToken::new();
     for kind in [SignalKind::interrupt(), SignalKind::terminate()] {
-        let (mut signals, stop) = (signal(kind).map_err(Error::system("signals"))?, stop.clone());
+        let mut signals = signal(kind).map_err(Error::system("signals"))?;
+        let stop = stop.clone();
         // The task ends with the command's runtime.
         tokio::spawn(async move { signals.recv().await.map(|()| stop.cancel()) });
     }

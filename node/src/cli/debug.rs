@@ -92,7 +92,8 @@ fn bundle(common: &Common, output: Output, file: Option<&Path>) -> Result<(), Er
     pack(&mut archive, &files, now).and_then(|()| archive.as_file().sync_all()).map_err(failed())?;
     archive.persist_noclobber(&path).map_err(|error| failed()(error.error))?;
 
-    let (collected, all) = (manifest.collected.len(), manifest.collected.len() + manifest.unreachable.len());
+    let collected = manifest.collected.len();
+    let all = manifest.collected.len() + manifest.unreachable.len();
     let mut text = format!("wrote {} with the reports of {collected} of {all} members\n", path.display());
     for Unreachable { member, name, reason } in &manifest.unreachable {
         text += &format!("member {member} ({name}) is missing: {reason}\n");

@@ -110,7 +110,9 @@ fn actor(event: &EventRow) -> String {
 /// Describes the event in a phrase that follows the actor's name.
 fn describe(event: &EventRow) -> String {
     let because = event.reason.as_ref().map_or_else(String::new, |reason| format!(": {reason}"));
-    let (kind, step, name) = (&event.kind, &event.step, &event.name);
+    let kind = &event.kind;
+    let step = &event.step;
+    let name = &event.name;
     match (event.object.as_str(), event.action.as_str()) {
         ("cluster", "created") => format!("requests the cluster{}", request_id(event)),
         ("cluster", "updated") => format!("updates the cluster: {}{}", event.detail, request_id(event)),

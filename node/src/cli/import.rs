@@ -87,8 +87,8 @@ impl Objects {
             return Err(usage("--map-driver names a driver twice").into());
         }
         let administrator = Administrator::find(common, "the import")?;
-        let (magnum, jeroboam) =
-            (administrator.service("Magnum", self.from.as_deref())?, administrator.service("Jeroboam", self.to.as_deref())?);
+        let magnum = administrator.service("Magnum", self.from.as_deref())?;
+        let jeroboam = administrator.service("Jeroboam", self.to.as_deref())?;
         let import = objects::Import { magnum, jeroboam, dry_run: self.dry_run, skip_lookups: self.skip_lookups, drivers };
         let report = administrator.runtime()?.block_on(import.run())?;
         output.print(&report, &report.text())?;

@@ -275,7 +275,8 @@ fn orphans(found: &Orphans) -> String {
             "\nresources tagged with an unknown cluster (they may belong to another installation), or missing from a restored backup:\n";
         let mut table = table(&["CLUSTER", "DRIVER", "TYPE", "NAME", "ID", "SEEN BY"]);
         for row in strays {
-            let (bay, member) = (row.cluster.to_string(), format!("member {}", row.member));
+            let bay = row.cluster.to_string();
+            let member = format!("member {}", row.member);
             table.add_row(vec![bay, row.driver.clone(), row.what.clone(), row.name.clone(), row.id.clone(), member]);
         }
         output += &text(&table);

@@ -140,7 +140,8 @@ fn describe(path: &str, pem: &str) -> Result<CertificateRow, Error> {
     let common = |name: &x509_parser::x509::X509Name<'_>| {
         name.iter_common_name().next().and_then(|name| name.as_str().ok()).unwrap_or("-").to_owned()
     };
-    let (name, issuer) = (common(parsed.subject()), common(parsed.issuer()));
+    let name = common(parsed.subject());
+    let issuer = common(parsed.issuer());
     Ok(CertificateRow { file: path.to_owned(), name, alternative_names: names.collect(), issuer, expires: until })
 }
 

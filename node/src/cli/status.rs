@@ -42,7 +42,8 @@ fn headline(report: &Report) -> String {
         None => format!("no leader (term {})", report.term),
     };
     let voters = report.members.iter().filter(|member| member.voter);
-    let (alive, voters) = (voters.clone().filter(|member| member.reachable).count(), voters.count());
+    let alive = voters.clone().filter(|member| member.reachable).count();
+    let voters = voters.count();
     let health = match report.health() {
         Health::Healthy => "healthy",
         Health::Degraded if report.tolerated_failures() > 0 => "degraded",
@@ -167,7 +168,8 @@ mod tests {
     fn a_joint_configuration_needs_both_majorities() {
         let mut report = Report { voter_sets: vec![vec![1, 2, 3], vec![1, 3]], stale_ms: Some(900), ..report() };
         assert_eq!(report.outage(), Some("no quorum of the voters responds"));
-        (report.members[2].reachable, report.stale_ms) = (true, None);
+        report.members[2].reachable = true;
+        report.stale_ms = None;
         let shown = headline(&report);
         assert!(shown.contains("one more failure") && shown.contains("3 of 3 voters up, 2 of [1, 2, 3] and 2 of [1, 3] needed"), "{shown}");
     }

@@ -32,7 +32,8 @@ impl Upgrade {
 fn status(common: &Common, output: Output) -> Result<(), Error> {
     let report: Report = common.call(&Request::Status { bays: 0 })?;
     let Some(upgrade) = &report.upgrade else {
-        let (member, program) = (report.asked, &report.program);
+        let member = report.asked;
+        let program = &report.program;
         return Err(Error::Refused(format!(
             "member {member} runs version {program}, which cannot report on upgrades; ask an upgraded member"
         )));

@@ -141,7 +141,8 @@ impl Reader<'_> {
             return Err(self.invalid("cluster.bootstrap", "and a join token exclude each other"));
         }
         let token = token.map(|token| openstack_client::Secret::new(token.trim_start_matches('\u{feff}').trim()));
-        let (promote, auto_finalize) = (self.flag("cluster.promote")?, self.flag("cluster.auto_finalize")?);
+        let promote = self.flag("cluster.promote")?;
+        let auto_finalize = self.flag("cluster.auto_finalize")?;
         Ok(Cluster { bootstrap, record_dir: self.path("cluster.record_dir")?, is_development: false, join, token, promote, auto_finalize })
     }
 
@@ -209,7 +210,8 @@ impl Reader<'_> {
         if lease < Duration::from_millis(500) {
             return Err(self.invalid("conductor.lease", "must be at least 500ms, because it is renewed several times before it expires"));
         }
-        let (poll_min, poll_max) = (self.duration("conductor.poll_min")?, self.duration("conductor.poll_max")?);
+        let poll_min = self.duration("conductor.poll_min")?;
+        let poll_max = self.duration("conductor.poll_max")?;
         if poll_min < Duration::from_secs(1) || poll_max < poll_min {
             return Err(self.invalid("conductor.poll_min", "must be at least 1s and not longer than conductor.poll_max"));
         }

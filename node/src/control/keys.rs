@@ -35,7 +35,8 @@ pub(super) async fn encryption(handle: &Handle) -> Result<EncryptionStatus, Stri
         }
         last = Some(next);
     }
-    let (mut silent, mut keyless) = (Vec::new(), Vec::new());
+    let mut silent = Vec::new();
+    let mut keyless = Vec::new();
     for (member, own) in query_members(handle, &handle.status()).await {
         match own {
             None => silent.push(member.0),
@@ -60,7 +61,8 @@ pub(super) async fn rotate(handle: &Handle, operator: &Operator, keyring: &Keyri
     if from != to {
         wrap(handle, operator, &from, &to, Vec::new()).await?;
     }
-    let (mut data_keys, mut last) = (0, None);
+    let mut data_keys = 0;
+    let mut last = None;
     loop {
         let all_secrets = page(handle, last).await?;
         let Some(next) = all_secrets.last().map(|cluster_secrets| cluster_secrets.cluster) else { break };

@@ -101,7 +101,8 @@ pub(super) async fn pause(handle: &Handle, operator: &Operator, id: &str, paused
 
 /// Retries an operation and returns the new one.
 pub(super) async fn retry(handle: &Handle, operator: &Operator, id: &str) -> Result<OperationRow, String> {
-    let (operation, retry) = (operation_id(id)?, OperationId::new(handle.platform().id()));
+    let operation = operation_id(id)?;
+    let retry = OperationId::new(handle.platform().id());
     begin(handle, operator, Command::OperationRetry(OperationRetry { operation, retry, secrets: None })).await
 }
 
@@ -114,7 +115,8 @@ pub(super) async fn supersede(handle: &Handle, operator: &Operator, id: &str, by
     let cluster =
         cluster::query::by_id(&*reading.view, old.cluster).map_err(error_message)?.filter(|cluster| cluster.operation == Some(old.id));
     drop(reading);
-    let (kind, state) = (old.kind().word(), old.state().word());
+    let kind = old.kind().word();
+    let state = old.state().word();
     let Some(Cluster { id, revision: expected_revision, .. }) = cluster.filter(|_| old.open()) else {
         return Err(format!("only an open operation on the cluster itself can be superseded, and this {kind} is {state}"));
     };
@@ -125,7 +127,8 @@ pub(super) async fn supersede(handle: &Handle, operator: &Operator, id: &str, by
         }
         Successor::Resize(node_count) if node_count > NODES_MAX => return Err(format!("a node group has at most {NODES_MAX} nodes")),
         Successor::Resize(node_count) if old.kind().resizes() => {
-            let (group, max_batch_size) = (old.group, old.roll.map_or(0, |roll| roll.batch_max));
+            let group = old.group;
+            let max_batch_size = old.roll.map_or(0, |roll| roll.batch_max);
             Command::ClusterResize(ClusterResize {
                 id,
                 expected_revision,

@@ -151,7 +151,8 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report, String>
 
 /// Returns an alarm for each unreachable member whose address serves another Raft group.
 async fn other_groups(handle: &Handle, members: &[MemberRow]) -> Vec<String> {
-    let (mut probes, deadline) = (Vec::new(), Instant::now() + STATUS_TIMEOUT);
+    let mut probes = Vec::new();
+    let deadline = Instant::now() + STATUS_TIMEOUT;
     for MemberRow { number, peer_address, .. } in members.iter().filter(|member| !member.reachable && !member.peer_address.is_empty()) {
         probes.push(async move {
             let group = handle.other_group_at(peer_address, deadline).await?;

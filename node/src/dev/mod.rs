@@ -83,7 +83,8 @@ impl DevServer {
                 text(&data_dir)
             )));
         }
-        let (is_new, token) = (!files.exists(), credentials(&files)?);
+        let is_new = !files.exists();
+        let token = credentials(&files)?;
         Ok(Self { config, token: openstack_client::Secret::new(&token), temporary, is_new })
     }
 
@@ -129,7 +130,8 @@ impl DevServer {
 
     /// Returns the text to print once the server is listening.
     pub(crate) fn banner(&self) -> String {
-        let (address, token) = (&self.config.api.listen, self.token.expose());
+        let address = &self.config.api.listen;
+        let token = self.token.expose();
         let directory = self.config.member.data_dir.display().to_string();
         let quoted = shlex::try_quote(&directory).unwrap_or_default();
         let lifetime = if self.temporary.is_some() { "deleted on exit; --data-dir keeps it" } else { "kept on exit" };

@@ -89,7 +89,8 @@ impl Stat {
         let (name, rest) = rest.rsplit_once(") ")?;
         let field = |number: usize| rest.split(' ').nth(number - 3);
         let ticks = field(14)?.parse::<u64>().ok()? + field(15)?.parse::<u64>().ok()?;
-        let (state, nice) = (field(3)?.to_owned(), field(19)?.parse().ok()?);
+        let state = field(3)?.to_owned();
+        let nice = field(19)?.parse().ok()?;
         Some(Self { id: id.parse().ok()?, name: name.to_owned(), state, cpu_ms: ticks * Self::TICK_MS, nice })
     }
 }

@@ -90,7 +90,8 @@ struct Prepared {
 impl Reloader {
     pub(super) fn new(config: &Config, log_filter: LogFilter) -> Self {
         let state = State { layers: config.layers.clone(), report_dir: config.log.report_dir.clone(), last: "none since the start".into() };
-        let (sources, uses_keystone) = (config.layers.sources().clone(), config.keystone.is_some());
+        let sources = config.layers.sources().clone();
+        let uses_keystone = config.keystone.is_some();
         let data_dir = config.member.data_dir.clone();
         Self { sources, data_dir, uses_keystone, log_filter, turn: tokio::sync::Mutex::default(), state: Mutex::new(state) }
     }
@@ -128,7 +129,9 @@ impl Reloader {
     }
 
     async fn read(&self, handle: Handle, jobs: Vec<ReloadJob>) -> Result<(Prepared, Vec<Apply>), Error> {
-        let (sources, data_dir, uses_keystone) = (self.sources.clone(), self.data_dir.clone(), self.uses_keystone);
+        let sources = self.sources.clone();
+        let data_dir = self.data_dir.clone();
+        let uses_keystone = self.uses_keystone;
         let read = move || {
             let prepared = prepare(&sources, uses_keystone)?;
             let files = jobs.iter().map(ReloadJob::prepare).collect::<Result<_, _>>()?;

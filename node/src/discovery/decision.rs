@@ -35,7 +35,8 @@ pub(super) enum Decision<'a> {
 /// `answers` has one entry per configured peer, in order. The error is the reason to wait.
 pub(super) fn decide<'a>(process: Uuid, answers: &'a [Answer<'a>]) -> Result<Decision<'a>, String> {
     let expected: Vec<&str> = answers.iter().map(|answer| answer.peer).collect();
-    let (mut heard, mut silent) = (Vec::new(), Vec::new());
+    let mut heard = Vec::new();
+    let mut silent = Vec::new();
     for Answer { peer, response } in answers {
         match response {
             Ok(other) if other.shares_a_peer(answers) => heard.push((*peer, other)),
@@ -87,7 +88,8 @@ mod tests {
     const PEERS: [&str; 3] = ["a:1", "b:1", "c:1"];
 
     fn peer(number: u128, group: Option<u128>) -> Result<Description, String> {
-        let (process, peers) = (Uuid::from_u128(number), PEERS.map(String::from).to_vec());
+        let process = Uuid::from_u128(number);
+        let peers = PEERS.map(String::from).to_vec();
         Ok(Description { process, address: format!("{number}:2"), peers, group: group.map(Uuid::from_u128), former: Vec::new() })
     }
 

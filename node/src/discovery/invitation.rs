@@ -25,7 +25,8 @@ pub(super) async fn known_at(handle: &Handle, address: &str) -> Vec<u64> {
 
 /// Fails without a quorum, so an applicant cannot help a minority to one.
 pub(super) async fn invite(handle: &Handle, applicant: &Applicant) -> Result<JoinToken, Error> {
-    let (deadline, address) = (Instant::now() + TIMEOUT, &applicant.address);
+    let deadline = Instant::now() + TIMEOUT;
+    let address = &applicant.address;
     if applicant.group != handle.cluster() {
         return Err(Error::Refused(format!("it belongs to Raft group {}", handle.cluster())));
     }

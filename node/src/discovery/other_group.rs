@@ -22,7 +22,8 @@ struct OtherGroups {
 }
 
 fn find(own: Uuid, answers: &[Answer<'_>]) -> Option<OtherGroups> {
-    let (mut names, mut processes) = (Vec::new(), BTreeMap::<Uuid, BTreeSet<Uuid>>::new());
+    let mut names = Vec::new();
+    let mut processes = BTreeMap::<Uuid, BTreeSet<Uuid>>::new();
     for Answer { peer, response } in answers {
         let Some(other) = response.as_ref().ok().filter(|other| other.shares_a_peer(answers)) else { continue };
         let Some(group) = other.group.filter(|group| *group != own) else { continue };
@@ -80,7 +81,9 @@ mod tests {
     /// Each of the two other peers is its process, its group and the name that it lists. This member is in group 1.
     fn has_majority(others: [(u128, Option<u128>, &str); 2]) -> Option<bool> {
         let answer = |(process, group, listed): (u128, Option<u128>, &str)| {
-            let (process, group, peers) = (Uuid::from_u128(process), group.map(Uuid::from_u128), vec![listed.to_owned()]);
+            let process = Uuid::from_u128(process);
+            let group = group.map(Uuid::from_u128);
+            let peers = vec![listed.to_owned()];
             Answer { peer: "a", response: Ok(Description { process, address: String::new(), peers, group, former: Vec::new() }) }
         };
         find(Uuid::from_u128(1), &[(0, Some(1), "a"), others[0], others[1]].map(answer)).map(|found| found.has_majority)

@@ -37,7 +37,9 @@ impl LocalPeer {
     ///
     /// Only each round has a time limit. Peers and quorums may be away for any time, and giving up would only restart this wait.
     pub(crate) async fn find_group(&self, unused: Option<&Identity>) -> Found {
-        let (mut delay, mut logged, mut reminder) = (RETRY_DELAY.0, String::new(), Instant::now());
+        let mut delay = RETRY_DELAY.0;
+        let mut logged = String::new();
+        let mut reminder = Instant::now();
         loop {
             match self.round(unused).await {
                 Ok(found) => {
@@ -49,7 +51,8 @@ impl LocalPeer {
                 }
                 Err(reason) if reason != logged || Instant::now() >= reminder => {
                     tracing::warn!(reason, "the data directory is empty; waiting to create or join a Raft group");
-                    (logged, reminder) = (reason, Instant::now() + REMINDER);
+                    logged = reason;
+                    reminder = Instant::now() + REMINDER;
                 }
                 Err(_) => {}
             }

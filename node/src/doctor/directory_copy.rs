@@ -40,7 +40,9 @@ impl DirectoryCopy {
         };
         for entry in entries {
             let entry = entry?;
-            let (from, to, name) = (entry.path(), self.path().join(entry.file_name()), entry.file_name().to_string_lossy().into_owned());
+            let from = entry.path();
+            let to = self.path().join(entry.file_name());
+            let name = entry.file_name().to_string_lossy().into_owned();
             let Ok(metadata) = from.metadata() else { continue };
             if metadata.is_dir() && (name == "log" || name.starts_with("state-")) {
                 copy_database(&from, &to)?;
@@ -61,7 +63,8 @@ fn copy_database(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     for entry in fs::read_dir(from).map_err(at(from))? {
         let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        let from = entry.path();
+        let to = to.join(entry.file_name());
         if from.extension().is_some_and(|extension| extension == "sst") {
             symlink(&from, to)?;
         } else if from.is_file() {
@@ -85,7 +88,8 @@ pub(super) fn is_locked(directory: &Path) -> bool {
     let (Ok(metadata), Ok(holder), Ok(locks)) = (lock.metadata(), fs::read_to_string(&lock), fs::read_to_string("/proc/locks")) else {
         return false;
     };
-    let (process, inode) = (holder.trim().trim_start_matches("process "), format!(":{}", metadata.ino()));
+    let process = holder.trim().trim_start_matches("process ");
+    let inode = format!(":{}", metadata.ino());
     locks.lines().any(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
         matches!(fields.as_slice(), [_, "FLOCK", _, _, owner, file, ..] if *owner == process && file.ends_with(&inode))

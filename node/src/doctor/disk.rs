@@ -39,7 +39,8 @@ fn flushes(directory: &Path) -> io::Result<Vec<Duration>> {
     let mut file = File::options().write(true).create_new(true).open(&path)?;
     // Unlink it now, so that even a crash leaves nothing behind.
     remove_file(&path)?;
-    let (began, mut times) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut times = Vec::new();
     while times.len() < FLUSHES && began.elapsed() < TIME_LIMIT {
         let before = Instant::now();
         file.write_all(&[7; 4096])?;

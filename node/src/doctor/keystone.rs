@@ -28,7 +28,8 @@ pub(super) async fn authenticate(session: &Session, section: &str) -> Result<Arc
 
 /// Checks for a role that may validate tokens. Keystone itself would report its absence only during a user's request.
 pub(super) fn roles(token: &Token) -> Finding {
-    let (user, roles) = (&token.user.name, token.roles.iter().map(|role| role.name.as_str()).collect::<Vec<_>>());
+    let user = &token.user.name;
+    let roles = token.roles.iter().map(|role| role.name.as_str()).collect::<Vec<_>>();
     if roles.iter().any(|role| VALIDATING.contains(role)) {
         return Finding::good(CHECK, format!("{user} may validate tokens"));
     }

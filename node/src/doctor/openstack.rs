@@ -56,7 +56,8 @@ fn shortage(roles: &[&str]) -> Option<bool> {
 
 /// Sends an invalid token, as a node would, with the CAs that nodes trust. This host may have other routes than a node.
 pub(super) async fn join_route(settings: &Settings) -> Finding {
-    let (url, cloud) = (&settings.join_url, &settings.cloud);
+    let url = &settings.join_url;
+    let cloud = &settings.cloud;
     if let Err(reason) = cloud.check_node_authorities(NAME) {
         return Finding::fail(
             NAME,

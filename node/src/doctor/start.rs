@@ -48,7 +48,8 @@ pub(super) async fn stopped(config: &Config) -> (Vec<Finding>, String) {
         let cure = "if it is a member that is still starting or joining, its log says what it waits for";
         return (vec![Finding::fail(CHECK, found, cure)], String::new());
     }
-    let (platform, mut findings) = (platform(), Vec::new());
+    let platform = platform();
+    let mut findings = Vec::new();
     let discovery = config.discovery.as_ref().map(|settings| (&settings.listen, "discovery.listen"));
     let autoscaler = config.autoscaler.as_ref().map(|settings| (&settings.listen, "autoscaler.listen"));
     // All stay open, so that two keys with the same address are found too.
@@ -103,7 +104,8 @@ fn rehearse(config: &Config, copy: &DirectoryCopy, platform: &Platform) -> Resul
 
 /// Adds the checks that a start makes once Raft runs.
 fn restarts(config: &Config, store: &Store) -> Result<(Finding, String), Error> {
-    let (group, member) = (store.identity().cluster, MemberId(store.identity().member));
+    let group = store.identity().cluster;
+    let member = MemberId(store.identity().member);
     plan::require_recorded_membership(config, store)?;
     let view = store.state.view().map_err(membership::directory_error)?;
     // After a crash the state lacks the end of the log, which only Raft can apply.

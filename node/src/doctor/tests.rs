@@ -74,7 +74,9 @@ async fn examined_with(cloud: Cloud, directory: &Path, more: &[(&str, &str)]) ->
     if !key.exists() {
         crate::certificates::create_master_key(&key).unwrap();
     }
-    let (key, directory, auth_url) = (key.display().to_string(), directory.display().to_string(), backend.identity());
+    let key = key.display().to_string();
+    let directory = directory.display().to_string();
+    let auth_url = backend.identity();
     let told: [(&str, &str); 12] = [
         ("cluster.bootstrap", "true"),
         ("api.listen", "127.0.0.1:0"),
@@ -168,7 +170,8 @@ async fn an_application_credential_that_still_works_gets_a_note() {
 
 #[tokio::test]
 async fn a_project_near_heats_stack_limit_gets_a_note() {
-    let (few, many) = (Cloud { role: "service", ..FIT }, Cloud { role: "service", stack_count: 500, ..FIT });
+    let few = Cloud { role: "service", ..FIT };
+    let many = Cloud { role: "service", stack_count: 500, ..FIT };
     assert!(about_heat(few, &[]).await.contains("heat ok: the project has 3 stacks"));
     let found = about_heat(many, &[]).await;
     assert!(found.contains("heat note: the project has 500 stacks") && found.contains("max_stacks_per_tenant"), "{found}");

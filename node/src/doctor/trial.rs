@@ -31,7 +31,8 @@ async fn attempt(config: &Config, template: Option<&str>) -> Result<Vec<Finding>
     };
     let session = heat::session(&settings.cloud).map_err(|error| unprepared(error.to_string()))?;
     let listen = |kind| signal(kind).map_err(|error| unprepared(error.to_string()));
-    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    let mut terminate = listen(SignalKind::terminate())?;
     let stop = async {
         tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
         jeroboam_client::note!("deleting the trial's server");

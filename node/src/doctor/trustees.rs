@@ -32,7 +32,8 @@ async fn authenticate(settings: &Settings) -> Result<Finding, Error> {
     let session = Session::new(&settings.auth_url, settings.administrator.clone(), Arc::new(wire));
     let token = &session.granted().await?.token;
     let domain = token.domain.as_ref().ok_or_else(|| Error::Credentials("the token is not scoped to a domain".to_owned()))?;
-    let (user, name) = (&token.user.name, &domain.name);
+    let user = &token.user.name;
+    let name = &domain.name;
     if !token.roles.iter().any(|role| MANAGING.contains(&role.name.as_str())) {
         let cure = format!("openstack role add --domain {name} --user {} admin", token.user.id);
         return Ok(Finding::fail(CHECK, format!("{user} may not create users in the domain {name}"), cure));

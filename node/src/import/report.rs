@@ -102,7 +102,10 @@ impl Report {
 }
 
 fn totals<'a>(outcomes: impl Iterator<Item = &'a Outcome>, created_word: &str) -> String {
-    let (mut created, mut unchanged, mut different, mut refused) = (0_usize, 0_usize, 0_usize, 0_usize);
+    let mut created = 0_usize;
+    let mut unchanged = 0_usize;
+    let mut different = 0_usize;
+    let mut refused = 0_usize;
     for outcome in outcomes {
         match outcome {
             Outcome::Created => created += 1,

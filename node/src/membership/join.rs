@@ -25,7 +25,8 @@ pub(crate) struct Join {
 impl Join {
     /// Marks a new join durably, or resumes an earlier one. With discovery, every start counts as one.
     pub(super) fn begin(config: &Config, store: &Store, mode: &StartMode) -> Result<Option<Self>, Error> {
-        let (disk, is_new) = (store.directory.disk(), matches!(mode, StartMode::Join(_)));
+        let disk = store.directory.disk();
+        let is_new = matches!(mode, StartMode::Join(_));
         if is_new {
             disk.replace(MARKER, b"this member has not finished joining\n").map_err(directory_error)?;
         }

@@ -121,7 +121,8 @@ pub(crate) fn require_recorded_peers(config: &Config, group: Uuid, member: Membe
 /// # Errors
 /// Fails if the store is such a copy.
 pub(crate) fn require_recorded_membership(config: &Config, store: &Store) -> Result<(), Error> {
-    let (group, member) = (store.identity().cluster, MemberId(store.identity().member));
+    let group = store.identity().cluster;
+    let member = MemberId(store.identity().member);
     let leads_alone_before = |index| raft::leads_alone_before(store, index).map_err(|error| Error::Directory(error.to_string()));
     let records = Records::of(config);
     let successors = records.successors(group);
@@ -172,7 +173,8 @@ fn require_supported_version(config: &Config, store: &Store) -> Result<(), Error
     if version <= model::VERSION {
         return Ok(());
     }
-    let (directory, supported) = (config.member.data_dir.display(), model::VERSION);
+    let directory = config.member.data_dir.display();
+    let supported = model::VERSION;
     Err(Error::Directory(format!(
         "{directory} is at cluster version {version}, and this program supports {supported}; install a newer one"
     )))

@@ -80,7 +80,8 @@ pub(crate) struct Records {
 impl Records {
     /// Finds the places of a member. A development server has none.
     pub(crate) fn of(config: &Config) -> Self {
-        let (record_dir, tls_dir) = (config.cluster.record_dir.as_deref(), config.peer.tls_dir.as_deref());
+        let record_dir = config.cluster.record_dir.as_deref();
+        let tls_dir = config.peer.tls_dir.as_deref();
         let records = Self::new(&config.member.data_dir, record_dir, tls_dir, &config.peer.advertise);
         if config.cluster.is_development { Self { places: BTreeSet::new(), configured: None, ..records } } else { records }
     }
@@ -93,7 +94,8 @@ impl Records {
         address: &str,
         replaces: Option<Uuid>,
     ) -> Result<(), Error> {
-        let (record_dir, tls_dir) = (layers.path("cluster.record_dir")?, layers.path("peer.tls_dir")?);
+        let record_dir = layers.path("cluster.record_dir")?;
+        let tls_dir = layers.path("peer.tls_dir")?;
         let records = Self { replaces, ..Self::new(&layers.data_dir()?, record_dir.as_deref(), tls_dir.as_deref(), address) };
         if let Err(reason) = records.write(group, member, &BTreeMap::new(), 0) {
             jeroboam_client::note!("jeroboam: warning: {reason}");
@@ -185,7 +187,8 @@ impl Records {
     /// # Errors
     /// Fails if there is such a record, or may be one.
     pub(super) fn require_none(&self, certificate_group: Option<Uuid>) -> Result<(), Error> {
-        let (mut files, mut known) = (Vec::new(), None);
+        let mut files = Vec::new();
+        let mut known = None;
         for place in &self.places {
             for file in self.list(place)? {
                 let record = read(&file);

@@ -129,7 +129,8 @@ impl Choices {
         fn differs<T: PartialEq>(stored: Option<T>, given: Option<T>) -> bool {
             stored.zip(given).is_some_and(|(stored, given)| stored != given)
         }
-        let (is_first, directory) = (self.cloud.is_none(), directory.display());
+        let is_first = self.cloud.is_none();
+        let directory = directory.display();
         let conflicts = [
             (
                 differs(self.cloud.as_ref(), given.cloud.as_ref()),
@@ -152,7 +153,8 @@ impl Choices {
         if let Some((_, reason)) = conflicts.iter().find(|(is_conflict, _)| *is_conflict) {
             return Err(usage(format!("the directory {directory} is for {reason}")));
         }
-        let (given, stored) = (given.clone(), self.clone());
+        let given = given.clone();
+        let stored = self.clone();
         Ok(Self {
             cloud: given.cloud,
             members: if is_first { given.members } else { stored.members },

@@ -51,7 +51,8 @@ fn end_of_partitions(mbr: &[u8]) -> u64 {
 fn end_of_qcow2(file: &File) -> io::Result<u64> {
     let header = read(file, 0, 80)?;
     let field = |at, length| big_endian(header.iter().skip(at).take(length));
-    let (cluster_bits, l1_entries) = (field(20, 4), field(36, 4));
+    let cluster_bits = field(20, 4);
+    let l1_entries = field(36, 4);
     if field(8, 8) != 0 {
         return Err(io::Error::other("it needs a backing file; flatten it with `qemu-img convert`"));
     }
@@ -76,7 +77,8 @@ mod tests {
     use super::*;
 
     fn verdict(size: usize, parts: &[(usize, &[u8])]) -> String {
-        let (mut bytes, mut file) = (vec![0; 4096], tempfile::tempfile().unwrap());
+        let mut bytes = vec![0; 4096];
+        let mut file = tempfile::tempfile().unwrap();
         for (at, part) in parts {
             bytes[*at..at + part.len()].copy_from_slice(part);
         }

@@ -75,11 +75,12 @@ impl Run<'_> {
     }
 
     pub(super) async fn create_accounts(&self) -> Result<(), Error> {
-        let (name, default) =
-            (&self.decisions.user, Entity { name: self.survey.default_domain.clone(), id: Some(DEFAULT_DOMAIN.to_owned()) });
+        let name = &self.decisions.user;
+        let default = Entity { name: self.survey.default_domain.clone(), id: Some(DEFAULT_DOMAIN.to_owned()) };
         let project = self.provide("project", PROJECT, Some(&default)).await?;
         let user = self.provide_user(name, &default, site::SERVICE_PASSWORD).await?;
-        let (member, service) = (self.existing("role", "member").await?, self.provide("role", "service", None).await?);
+        let member = self.existing("role", "member").await?;
+        let service = self.provide("role", "service", None).await?;
         for role in [&service, &member] {
             self.grant(&user, role, Place::Project(&project)).await?;
         }
@@ -108,7 +109,8 @@ impl Run<'_> {
     }
 
     async fn provide_user(&self, name: &str, domain: &Entity, file: &str) -> Result<Entity, Error> {
-        let (mut user, path) = (self.find("user", name, Some(domain)).await?, self.setup.directory.join(file));
+        let mut user = self.find("user", name, Some(domain)).await?;
+        let path = self.setup.directory.join(file);
         let password = || Ok::<_, Error>(input::read(&path).map_err(usage)?.trim_end_matches(['\r', '\n']).to_owned());
         let Some(id) = &user.id else {
             self.write_new(file, || secrets::Secret::password().map(|secret| secret.text().unwrap_or_default().to_owned()).map_err(usage))
@@ -118,7 +120,8 @@ impl Run<'_> {
             return Ok(user);
         };
         // A new password would lock out the members of another site.
-        let (exists, file) = (format!("the domain {} has a user {name} already", domain.name), path.display());
+        let exists = format!("the domain {} has a user {name} already", domain.name);
+        let file = path.display();
         if !path.exists() {
             return Err(usage(format!(
                 "{exists}. If its members still run, restore {file} and the rest of their directory; for a second installation, \

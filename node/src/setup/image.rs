@@ -80,7 +80,9 @@ fn examine(path: &Path) -> io::Result<(&'static str, u64, String)> {
         return Err(io::Error::other("not a regular file"));
     }
     let mut file = File::open(path)?;
-    let (format, mut digest, mut size) = (disk::format_of(&file)?, Sha512::new(), 0);
+    let format = disk::format_of(&file)?;
+    let mut digest = Sha512::new();
+    let mut size = 0;
     loop {
         let mut chunk = Vec::with_capacity(CHUNK);
         if file.by_ref().take(CHUNK as u64).read_to_end(&mut chunk)? == 0 {
@@ -152,7 +154,8 @@ impl Run<'_> {
 
     /// `queued` is the record that an interrupted run has left.
     async fn upload(&self, name: &str, file: &ImageFile, queued: Option<Image>) -> Result<Image, Error> {
-        let (session, mut fields) = (&self.setup.session, json!(file.properties));
+        let session = &self.setup.session;
+        let mut fields = json!(file.properties);
         for (key, value) in [("name", name), ("visibility", "public"), ("disk_format", file.format), ("container_format", "bare")] {
             fields[key] = value.into();
         }
@@ -178,8 +181,10 @@ impl Run<'_> {
             Some(image) => Ok(image),
             None => {
                 let mut planned = json!(file.properties);
-                (planned["id"], planned["name"], planned["min_disk"], planned["min_ram"]) =
-                    (json!(""), json!(name), Value::Null, Value::Null);
+                planned["id"] = json!("");
+                planned["name"] = json!(name);
+                planned["min_disk"] = Value::Null;
+                planned["min_ram"] = Value::Null;
                 parse(planned)
             }
         }

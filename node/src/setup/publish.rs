@@ -20,7 +20,8 @@ const CHOSEN: [&str; 4] = ["image_id", "flavor_id", "external_network_id", "dns_
 
 impl Run<'_> {
     pub(super) async fn publish(&self, template: Option<Value>) -> Result<(), Error> {
-        let (members, url) = (self.members_session().await?, &self.decisions.api_url);
+        let members = self.members_session().await?;
+        let url = &self.decisions.api_url;
         // Magnum has no such route.
         if let Err(error) = members.get::<Value>(MEMBERS, STATUS).await {
             let register = if self.setup.replaces_endpoint {
@@ -67,8 +68,10 @@ impl Run<'_> {
     }
 
     async fn register(&self) -> Result<(), Error> {
-        let (url, region) = (self.decisions.api_url.to_string(), &self.survey.region);
-        let (services, mut endpoints) = (self.list("service", &[("type", SERVICE_TYPE)]).await?, Vec::new());
+        let url = self.decisions.api_url.to_string();
+        let region = &self.survey.region;
+        let services = self.list("service", &[("type", SERVICE_TYPE)]).await?;
+        let mut endpoints = Vec::new();
         for service in &services {
             endpoints.extend(self.list("endpoint", &[("service_id", id_of(service)), ("region_id", region)]).await?);
         }
@@ -79,7 +82,8 @@ impl Run<'_> {
                 self.note(format!("the catalog is left as it is, because it has {subject}; --replace-endpoint switches it"));
                 return Ok(());
             }
-            let (path, body) = (format!("/endpoints/{}", encoded(id_of(endpoint))), json!({"endpoint": {"url": url}}));
+            let path = format!("/endpoints/{}", encoded(id_of(endpoint)));
+            let body = json!({"endpoint": {"url": url}});
             let replace = async { self.setup.session.call(Target::KEYSTONE, Method::PATCH, &path, Some(&body)).await.map_err(failed) };
             self.act(format!("point {subject} at {url}"), replace).await?;
         }

@@ -53,7 +53,8 @@ impl Report {
     }
 
     pub(crate) fn result_text(&self, directory: &Path) -> String {
-        let (directory, count) = (quoted(&directory.to_string_lossy()), self.actions.len());
+        let directory = quoted(&directory.to_string_lossy());
+        let count = self.actions.len();
         // A run that has changed something has shown its notes with the plan.
         let done = if count == 0 { list("Notes", &self.notes) + "Nothing was changed." } else { format!("Done: {count} of {count}.") };
         match &self.waiting {

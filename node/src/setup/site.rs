@@ -108,7 +108,8 @@ impl Run<'_> {
 
     /// Returns whether clients need a CA for it.
     async fn write_api_certificate(&self) -> Result<bool, Error> {
-        let (host, path) = (self.decisions.api_url.name(), |name| self.setup.directory.join(name));
+        let host = self.decisions.api_url.name();
+        let path = |name| self.setup.directory.join(name);
         let Some(given) = &self.setup.tls else {
             // The operator has given a certificate, or the CA's key is lost.
             if !self.has(API_CA_KEY) && (self.has(API_CERTIFICATE) || self.has(API_CA) || self.may_be_in_use()) {
@@ -148,7 +149,8 @@ impl Run<'_> {
     }
 
     fn configuration(&self, has_node_ca: bool) -> String {
-        let (survey, url) = (&self.survey, &self.decisions.api_url);
+        let survey = &self.survey;
+        let url = &self.decisions.api_url;
         let file = |is_there, name| if is_there { format!("/etc/jeroboam/{name}") } else { String::new() };
         // A JSON string or number is one of TOML too.
         let values = json!({
@@ -163,8 +165,10 @@ impl Run<'_> {
     }
 
     fn kolla_fragment(&self) -> String {
-        let (members, url) = (json!(self.decisions.members), &self.decisions.api_url);
-        let (front, back) = (url.port.unwrap_or(443), url.member_port());
+        let members = json!(self.decisions.members);
+        let url = &self.decisions.api_url;
+        let front = url.port.unwrap_or(443);
+        let back = url.member_port();
         let fragment = include_str!("../../../deploy/ansible/kolla/jeroboam.cfg");
         format!("{{% set jeroboam_members = {members} %}}\n{{% set jeroboam_port, jeroboam_member_port = {front}, {back} %}}\n{fragment}")
     }

@@ -46,7 +46,8 @@ impl Survey {
                 interface.as_str()
             )));
         }
-        let (has_cinder, has_octavia) = (has(Target::CINDER), has(Target::OCTAVIA));
+        let has_cinder = has(Target::CINDER);
+        let has_octavia = has(Target::OCTAVIA);
         let default: Value = session.get(Target::KEYSTONE, "/domains/default").await.map_err(failed)?;
         let default_domain = default["domain"]["name"].as_str().unwrap_or_default().to_owned();
         Ok(Self { auth_url: session.auth_url().to_owned(), region, interface, default_domain, has_cinder, has_octavia })
@@ -69,7 +70,8 @@ impl Survey {
 impl Run<'_> {
     /// Returns the body of the request for the template.
     pub(super) async fn design_template(&self, choices: &Choices, image: &Image) -> Result<Value, Error> {
-        let (session, survey) = (&self.setup.session, &self.survey);
+        let session = &self.setup.session;
+        let survey = &self.survey;
         let flavor = flavor(session, choices.flavor.as_deref(), image).await?;
         if flavor.vcpus < 2 || flavor.ram < MINIMUM.0 {
             let gib = MINIMUM.0 / 1024;
@@ -113,10 +115,12 @@ async fn flavor(session: &Session, given: Option<&str>, image: &Image) -> Result
     }
     flavors.sort_by_key(|flavor| (flavor.ram, flavor.vcpus, flavor.disk));
     let smallest = |(ram, disk): (u64, u64)| {
-        let (ram, disk) = (ram.max(image.min_ram.unwrap_or(0)), disk.max(image.min_disk.unwrap_or(0)));
+        let ram = ram.max(image.min_ram.unwrap_or(0));
+        let disk = disk.max(image.min_disk.unwrap_or(0));
         flavors.iter().find(|flavor| flavor.vcpus >= 2 && flavor.ram >= ram && flavor.disk >= disk).cloned()
     };
-    let (gib, disk) = (MINIMUM.0 / 1024, MINIMUM.1);
+    let gib = MINIMUM.0 / 1024;
+    let disk = MINIMUM.1;
     let missing =
         format!("no public flavor has 2 CPUs, {gib} GiB of memory and a disk of {disk} GB; create one, or name one with --flavor");
     [PREFERRED, MINIMUM].into_iter().find_map(smallest).ok_or_else(|| usage(missing))

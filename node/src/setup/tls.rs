@@ -44,7 +44,8 @@ impl TlsFiles {
     pub(super) fn check(&self, host: &str) -> Result<(), Error> {
         let parse = |pem: &str| Vec::from_iter(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten());
         let check = || -> Result<(), Box<dyn std::error::Error>> {
-            let (provider, name) = (rustls::crypto::aws_lc_rs::default_provider(), ServerName::try_from(host)?);
+            let provider = rustls::crypto::aws_lc_rs::default_provider();
+            let name = ServerName::try_from(host)?;
             let certified = CertifiedKey::from_der(parse(&self.chain), PrivateKeyDer::from_pem_slice(self.key.as_bytes())?, &provider)?;
             let (own, intermediates) = certified.cert.split_first().ok_or("there is no certificate")?;
             verify_server_name(&ParsedCertificate::try_from(own)?, &name)?;

@@ -103,7 +103,8 @@ pub(crate) fn task(
 ) -> impl Future<Output = ()> + use<> {
     let counts = exporter.as_ref().map(|exporter| Arc::clone(&exporter.counts)).unwrap_or_default();
     app.add_metrics(move || {
-        let (exported, failed) = (counts.exported.load(Ordering::Relaxed), counts.failed.load(Ordering::Relaxed));
+        let exported = counts.exported.load(Ordering::Relaxed);
+        let failed = counts.failed.load(Ordering::Relaxed);
         let spans = [("exported", exported), ("export_failed", failed), ("queue_full", tracer.dropped())];
         let spans = spans.map(|(outcome, value)| ([("outcome", outcome)], value));
         exposition::encode(move |out| out.counters(New("trace_spans"), "Finished spans by the outcome of their export.", spans))

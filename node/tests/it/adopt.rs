@@ -77,8 +77,8 @@ impl State {
         if uri.path().ends_with("/auth/tokens") {
             let service = |kind| json!({"type": kind, "endpoints": [{"interface": "public", "url": format!("{}/{kind}/v1", self.url)}]});
             let catalog = ["container-infra", "compute", "network", "load-balancer", "orchestration"].map(service);
-            let (owner, times) =
-                (json!({"id": "admin", "name": "admin", "domain": {"id": "default", "name": "Default"}}), ["2030", "2031"]);
+            let owner = json!({"id": "admin", "name": "admin", "domain": {"id": "default", "name": "Default"}});
+            let times = ["2030", "2031"];
             let [issued_at, expires_at] = times.map(|year| format!("{year}-01-01T00:00:00Z"));
             let token = json!({"issued_at": issued_at, "expires_at": expires_at, "user": owner, "project": owner, "catalog": catalog});
             return Answer { status: 201, body: json!({ "token": token }), token: Some("token".to_owned()) };
@@ -132,7 +132,8 @@ fn revive(recording: &str, api: &FakeKubernetes) -> Value {
     let text = text.replace(":6443", &format!(":{port}")).replace(": 6443", &format!(": {port}"));
     let mut recorded: Value = serde_json::from_str(&text).unwrap();
     let authority = CertificateAuthority::new("ca", jiff::Timestamp::now().as_millisecond().unsigned_abs()).unwrap();
-    let (certificate, key) = (authority.certificate_pem(), authority.key());
+    let certificate = authority.certificate_pem();
+    let key = authority.key();
     api.listener.set_tls(&Tls::issue(certificate, key.pem(), Ipv4Addr::LOCALHOST.into()).unwrap()).unwrap();
     for object in recorded["objects"].as_array_mut().unwrap() {
         object["data"] = json!({"tls.crt": STANDARD.encode(certificate), "tls.key": STANDARD.encode(key.pem())});
@@ -223,7 +224,8 @@ fn a_heat_cluster_needs_no_management_cluster_and_any_other_does() {
     assert!(complaint(&site.inspect("chart chrat")).contains("no cluster with the UUID or name \"chrat\""));
     let set_stack = |stacks: Value| {
         let recorded = &mut site.state.lock().unwrap().recorded;
-        (recorded["cluster"]["cluster_id"], recorded["resources"]["stack"]) = (json!(STACK), stacks);
+        recorded["cluster"]["cluster_id"] = json!(STACK);
+        recorded["resources"]["stack"] = stacks;
     };
     for (stacks, verdict, code) in [
         (json!([{"id": STACK, "stack_status": "UPDATE_COMPLETE"}]), "hold_only", Value::Null),

@@ -25,8 +25,10 @@ struct Setup {
 
 impl Setup {
     fn start() -> Self {
-        let (directory, now_ms) = (tempfile::tempdir().unwrap(), OsWallClock.now_ms());
-        let (mut member, address) = (Member::new(directory.path()), format!("127.0.0.1:{}", free_port()));
+        let directory = tempfile::tempdir().unwrap();
+        let now_ms = OsWallClock.now_ms();
+        let mut member = Member::new(directory.path());
+        let address = format!("127.0.0.1:{}", free_port());
         let authority = CertificateAuthority::new("test", now_ms).unwrap();
         let request = Request { name: "members".to_owned(), names: vec!["127.0.0.1".to_owned()], now_ms, valid: Duration::from_secs(3600) };
         let issued = authority.issue(&request).unwrap();
@@ -129,7 +131,8 @@ const UNIMPLEMENTED: u8 = 12;
 #[tokio::test]
 async fn an_autoscaler_resizes_only_its_own_cluster_within_its_bounds() {
     let mut setup = Setup::start();
-    let (own, fixed) = (setup.cluster("own", true), setup.cluster("fixed", false));
+    let own = setup.cluster("own", true);
+    let fixed = setup.cluster("fixed", false);
     // Without an owner, a resize stays open instead of failing.
     setup.member.stop();
     setup.member.set("drivers.openstack.auth_url", "");
@@ -173,7 +176,8 @@ async fn an_autoscaler_resizes_only_its_own_cluster_within_its_bounds() {
 #[tokio::test]
 async fn a_cluster_has_four_connections_and_loses_them_when_it_is_deleted() {
     let setup = Setup::start();
-    let (own, other) = (setup.cluster("own", true), setup.cluster("other", true));
+    let own = setup.cluster("own", true);
+    let other = setup.cluster("other", true);
     let mut clients = Vec::from_iter((0..5).map(|_| setup.client(&own, &format!("autoscaler:{own}"))));
     let fifth = clients.pop().unwrap();
     for client in &clients {

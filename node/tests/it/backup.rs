@@ -26,7 +26,8 @@ fn has_template(member: &Member, name: &str) -> bool {
 
 /// Checks that damaged copies of `file` are refused before the data directory exists.
 fn refuse_damaged_copies(member: &Member, file: &Path) {
-    let (intact, copy) = (fs::read(file).unwrap(), file.with_extension("bad"));
+    let intact = fs::read(file).unwrap();
+    let copy = file.with_extension("bad");
     let mut flipped = intact.clone();
     flipped[intact.len() / 2] ^= 1;
     for (bytes, reason) in [(&flipped[..], "is damaged"), (&intact[..intact.len() - 1], "is truncated"), (b"", "not a Jeroboam backup")] {
@@ -41,11 +42,13 @@ fn refuse_damaged_copies(member: &Member, file: &Path) {
 #[test]
 fn restored_group_has_the_saved_objects_and_moves_past_the_old_one() {
     let directory = tempfile::tempdir().unwrap();
-    let (tokens, path) = (directory.path().join("tokens.toml"), directory.path().join("state.backup"));
+    let tokens = directory.path().join("tokens.toml");
+    let path = directory.path().join("state.backup");
     let entry =
         |token: &str, role: &str| format!("[[token]]\ntoken = '{token}'\nproject_id = 'p'\nuser_id = 'alice'\nroles = ['{role}']\n");
     fs::write(&tokens, entry("secret", "admin") + &entry("tenant", "member")).unwrap();
-    let (tokens, file) = (tokens.to_str().unwrap(), path.to_str().unwrap());
+    let tokens = tokens.to_str().unwrap();
+    let file = path.to_str().unwrap();
     let mut old = Member::new(&directory.path().join("old"));
     old.start(&["--bootstrap", "--tokens", tokens, "--set", "cluster.bootstrap_wait=1ms"]);
     old.status();
@@ -57,7 +60,8 @@ fn restored_group_has_the_saved_objects_and_moves_past_the_old_one() {
     assert!(json(&old, &["backup", "verify", piped.to_str().unwrap()])["index"].as_u64() >= saved["index"].as_u64());
     assert_eq!(old.ask(&["backup", "save", "-", "--json"]).status.code(), Some(2));
     let through_api = |token: &str| {
-        let (url, mut command) = (format!("http://{}", old.address), crate::jeroboam(&["backup", "save", "--force", "--url"]));
+        let url = format!("http://{}", old.address);
+        let mut command = crate::jeroboam(&["backup", "save", "--force", "--url"]);
         command.arg(url).arg(&piped).env("OS_TOKEN", token).output().unwrap()
     };
     fs::remove_file(&piped).unwrap();
@@ -75,7 +79,8 @@ fn restored_group_has_the_saved_objects_and_moves_past_the_old_one() {
 
     let mut new = Member::new(&directory.path().join("new"));
     refuse_damaged_copies(&new, &path);
-    let (group, other) = (saved["raft_group"].as_str().unwrap(), "00000000-0000-0000-0000-000000000001");
+    let group = saved["raft_group"].as_str().unwrap();
+    let other = "00000000-0000-0000-0000-000000000001";
     for (flag, value, reason) in [("--cluster", group, "needs a new ID"), ("--member", "2", "above 2"), ("--from", other, "comes from")] {
         assert!(complaint(&new.ask(&["backup", "restore", file, flag, value])).contains(reason), "{flag}");
     }

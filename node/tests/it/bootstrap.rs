@@ -130,7 +130,8 @@ fn a_lone_member_bootstraps_again_until_it_has_invited_another() {
 #[test]
 fn a_restored_member_that_is_emptied_refuses_to_bootstrap() {
     let directory = tempfile::tempdir().unwrap();
-    let (mut member, file) = (Member::new(directory.path()), directory.path().join("saved.backup"));
+    let mut member = Member::new(directory.path());
+    let file = directory.path().join("saved.backup");
     bootstraps(&mut member);
     said(&member.ask(&["backup", "save", file.to_str().unwrap()]));
     member.kill();

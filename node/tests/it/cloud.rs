@@ -30,7 +30,9 @@ impl Keystone {
 
     /// The openrc file of a user of the project `admin`.
     fn openrc(&self, user: &str) -> Environment {
-        let (url, password, region) = (self.url.as_str(), self.password.as_str(), self.word.as_str());
+        let url = self.url.as_str();
+        let password = self.password.as_str();
+        let region = self.word.as_str();
         let pairs = [("AUTH_URL", url), ("USERNAME", user), ("PASSWORD", password), ("PROJECT_NAME", "admin"), ("REGION_NAME", region)];
         pairs.into_iter().map(|(name, value)| (format!("OS_{name}"), value.to_owned())).collect()
     }

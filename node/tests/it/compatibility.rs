@@ -48,7 +48,8 @@ async fn released_data_opens_and_the_api_keeps_its_routes_fields_and_metrics() {
     let released = Interfaces::released().unwrap();
     assert_unbroken(newest, &released.lost_by_server(served));
     for kind in [Kind::Routes, Kind::Fields, Kind::CliFields, Kind::Metrics] {
-        let (mut served, removed) = (served.clone(), released.clone().list_mut(kind).pop_first().unwrap());
+        let mut served = served.clone();
+        let removed = released.clone().list_mut(kind).pop_first().unwrap();
         served.list_mut(kind).remove(&removed);
         assert_only_lost(&released.lost_by_server(&served), &removed);
     }

@@ -11,7 +11,8 @@ use crate::{Member, complaint, jeroboam, member::block_on, said};
 
 /// Starts a development server with `temporary` as its TMPDIR and `home` as its HOME, and returns it with its banner.
 fn start(temporary: &Path, home: &Path, engine: &str, more: &[&str]) -> (Member, String) {
-    let (mut member, engine) = (Member::new(temporary), format!("drivers.docker.endpoint={engine}"));
+    let mut member = Member::new(temporary);
+    let engine = format!("drivers.docker.endpoint={engine}");
     for (name, value) in [("TMPDIR", temporary.to_str()), ("HOME", home.to_str()), ("XDG_STATE_HOME", None)] {
         member.program.set_environment(name, value);
     }
@@ -28,7 +29,8 @@ fn shell(home: &Path, script: &str) -> Output {
 
 #[test]
 fn the_printed_commands_work_and_nothing_is_left_behind() {
-    let ([temporary, home], engine) = ([(); 2].map(|()| tempfile::tempdir().unwrap()), block_on(Backend::start_cloud()).unwrap());
+    let [temporary, home] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let engine = block_on(Backend::start_cloud()).unwrap();
     let (mut server, banner) = start(temporary.path(), home.path(), &engine.endpoint(), &[]);
     // The mock engine has neither logs nor nodes; the quickstart's test and `tenant::kind` use a real one.
     let commands = Vec::from_iter(

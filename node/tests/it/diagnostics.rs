@@ -176,7 +176,8 @@ fn members_with_secrets(root: &Path, engine: &TcpListener) -> ([Member; 2], Vec<
     first.start(&[&settings[..], &["--bootstrap", &format!("--set=log.report_dir={}", text("reports"))]].concat());
     first.status();
     let invite = || said(&first.ask(&["member", "add", "--quiet"])).trim().to_owned();
-    let (used, unused) = (invite(), invite());
+    let used = invite();
+    let unused = invite();
     second.program.set_environment("OS_PASSWORD", Some(&secrets[6]));
     second.start(&[&settings[..], &["--token", &used]].concat());
     first.status_with("2 of 2 voters up");

@@ -60,9 +60,11 @@ fn a_lost_quorum_fails_and_a_stopped_member_passes() {
 #[test]
 fn every_refusal_to_start_fails() {
     let directory = tempfile::tempdir().unwrap();
-    let (pki, backup) = (directory.path().join("pki"), directory.path().join("saved.backup"));
+    let pki = directory.path().join("pki");
+    let backup = directory.path().join("saved.backup");
     let [mut first, mut second] = pair(directory.path(), true);
-    let (token, new) = (token(&first), Member::secure(&directory.path().join("4"), &pki, 4));
+    let token = token(&first);
+    let new = Member::secure(&directory.path().join("4"), &pki, 4);
     both_refuse(&new, &[], "holds no member yet");
     both_refuse(&new, &["--token", &token], "the join token is for member 3");
     both_refuse(&new, &["--bootstrap"], "is only for member 1");

@@ -41,7 +41,8 @@ pub(crate) fn token(member: &Member) -> String {
 
 /// Copies a stopped member's data directory, and returns the step that puts the copy in its place.
 pub(crate) fn copy_data(member: &Member) -> impl FnOnce() + use<> {
-    let (data, place) = (member.data.clone(), tempfile::tempdir().unwrap());
+    let data = member.data.clone();
+    let place = tempfile::tempdir().unwrap();
     assert!(std::process::Command::new("cp").arg("-a").args([&data, place.path()]).status().unwrap().success());
     move || {
         std::fs::remove_dir_all(&data).unwrap();

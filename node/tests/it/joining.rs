@@ -8,7 +8,8 @@ use crate::{Member, group::*, said};
 fn a_restarted_learner_finishes_its_join_and_a_demoted_one_stays() {
     let directory = tempfile::tempdir().unwrap();
     let [mut first, _second] = pair(directory.path(), false);
-    let (mut third, token) = (Member::new(&directory.path().join("3")), token(&first));
+    let mut third = Member::new(&directory.path().join("3"));
+    let token = token(&first);
     first.status_with("survives no further failure");
     // A silent Docker Engine delays the request for promotion by two seconds.
     let engine = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -34,7 +35,8 @@ fn a_restarted_learner_finishes_its_join_and_a_demoted_one_stays() {
 fn a_join_that_is_killed_ever_later_finishes() {
     let directory = tempfile::tempdir().unwrap();
     let [mut first, _second] = pair(directory.path(), false);
-    let (mut third, token) = (Member::new(&directory.path().join("3")), token(&first));
+    let mut third = Member::new(&directory.path().join("3"));
+    let token = token(&first);
     for step in 1..=15 {
         third.start(&["--token", &token]);
         std::thread::park_timeout(Duration::from_millis(30 * step));

@@ -66,7 +66,8 @@ fn large_objects_of_one_cluster_neither_end_its_owner_nor_delay_other_polls() {
     // Parsed into a tree, empty strings take 24 times their text.
     servers[0].set_bulk(json!(vec![""; 300_000]).to_string());
     let mut member = start(directory.path(), &servers);
-    let (before, id) = (member.program.peak_resident_bytes().unwrap(), cluster(&member, 0)["uuid"].take());
+    let before = member.program.peak_resident_bytes().unwrap();
+    let id = cluster(&member, 0)["uuid"].take();
     let labels = json!({"jeroboam.cluster": id, "jeroboam.workload": "x"});
     let object = json!({"metadata": {"labels": labels}, "spec": {"containers": [{"args": FakeKubernetes::BULK}]}});
     servers[0].with(|api| {
@@ -78,14 +79,16 @@ fn large_objects_of_one_cluster_neither_end_its_owner_nor_delay_other_polls() {
     });
 
     let polls = |server: &FakeKubernetes| server.received().iter().filter(|request| request.verb == "api.version").count();
-    let (began, mut longest) = (Instant::now(), Duration::ZERO);
+    let began = Instant::now();
+    let mut longest = Duration::ZERO;
     let mut last = servers.each_ref().map(|server| (polls(server), began));
     wait("three polls of the large cluster", || {
         assert_eq!(member.program.unexpected_exit(), None);
         for (server, (count, at)) in servers.iter().zip(&mut last).skip(1) {
             longest = longest.max(at.elapsed());
             if polls(server) > *count {
-                (*count, *at) = (polls(server), Instant::now());
+                *count = polls(server);
+                *at = Instant::now();
             }
         }
         member.program.read_log().matches("failed to list the workloads").count() >= 3

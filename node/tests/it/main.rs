@@ -480,7 +480,8 @@ fn doctor_reports_problems_and_then_passes() {
     for words in ["FAIL", "no authentication is configured", "there is no master key", "jeroboam pki key FILE creates one"] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
-    let (key, tokens) = (directory.path().join("key"), directory.path().join("tokens.toml"));
+    let key = directory.path().join("key");
+    let tokens = directory.path().join("tokens.toml");
     said(&run(&["pki", "key", key.to_str().unwrap()]));
     std::fs::write(&tokens, "").unwrap();
     let more = [format!("secrets.key_file={}", key.display()), format!("api.tokens={}", tokens.display())];

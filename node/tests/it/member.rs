@@ -142,7 +142,8 @@ impl Member {
     /// Waits until the status contains `expected`, and returns it.
     #[track_caller]
     pub(crate) fn status_with(&mut self, expected: &str) -> String {
-        let (cli, mut last) = (self.cli(), String::new());
+        let cli = self.cli();
+        let mut last = String::new();
         let result = block_on(self.until(expected, Wait::every_ms(50, LIMIT), async || {
             let output = testkit::process::output(isolated(cli.command(&["status"])), COMMAND).await.unwrap();
             last = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -154,7 +155,8 @@ impl Member {
 
     /// Waits until the server's standard output contains `expected` and ends with a whole line, and returns it.
     pub(crate) fn stdout_with(&mut self, expected: &str) -> String {
-        let (path, mut text) = (self.logs.path().join("stdout"), String::new());
+        let path = self.logs.path().join("stdout");
+        let mut text = String::new();
         let printed = async || {
             text = std::fs::read_to_string(&path).unwrap();
             text.contains(expected) && text.ends_with('\n')

@@ -39,7 +39,8 @@ impl Mock {
     fn start(status: fn(usize) -> Option<u16>) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
-        let (url, requests) = (format!("http://{}", listener.local_addr().unwrap()), Requests::default());
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let requests = Requests::default();
         let recorded = requests.clone();
         let router = Router::new().fallback(move |headers: HeaderMap, body: Bytes| {
             let mut recorded = recorded.lock().unwrap();
@@ -90,7 +91,8 @@ fn every_alert_links_to_its_own_runbook_entry() {
         assert_eq!(rule["annotations"]["runbook"], format!("docs/operating/runbook.md#{}", name.to_lowercase()));
         assert!(alerts.insert(name), "{name} is defined twice");
     }
-    let (runbook, scenarios) = (read("docs/operating/runbook.md"), read("deploy/monitoring/alerts_test.yml"));
+    let runbook = read("docs/operating/runbook.md");
+    let scenarios = read("deploy/monitoring/alerts_test.yml");
     assert_eq!(alerts, runbook.lines().filter_map(|line| line.strip_prefix("### ")).collect());
     assert!(!alerts.is_empty());
     for name in alerts {
@@ -131,7 +133,8 @@ fn current_metrics_agree_with_the_released_ones_and_clients_add_no_series() {
 #[test]
 fn a_request_is_traced_to_the_backend_and_queued_spans_are_sent_at_shutdown() {
     let directory = tempfile::tempdir().unwrap();
-    let (collector, docker) = (Mock::start(|_| Some(200)), Mock::start(|_| Some(200)));
+    let collector = Mock::start(|_| Some(200));
+    let docker = Mock::start(|_| Some(200));
     let token = directory.path().join("token");
     std::fs::write(&token, "\u{feff}bearer\r\n").unwrap();
     let settings = [

@@ -109,7 +109,8 @@ fn ambiguous_request_is_refused_and_closes_the_connection() {
     let hidden = "GET /v1/nodes HTTP/1.1\r\nhost: a\r\nx-auth-token: member\r\n\r\n";
     let post = "POST /v1/nodes HTTP/1.1\r\nhost: a\r\nx-auth-token: member\r\ncontent-type: application/json\r\n";
     let chunks = format!("2\r\n{{}}\r\n0\r\n\r\n{hidden}");
-    let (zeros, spaces) = ("0".repeat(200), " ".repeat(200));
+    let zeros = "0".repeat(200);
+    let spaces = " ".repeat(200);
     let wrong = [
         format!("{post}content-length: {zeros}2\r\n\r\n{{}}{hidden}"),
         format!("{post}content-length: 2{spaces}\r\n\r\n{{}}{hidden}"),
@@ -170,7 +171,9 @@ fn slow_or_large_headers_and_connections_per_source_are_limited() {
     let set = ["api.header_timeout=1s", "api.body_timeout=1s", "api.header_bytes=16384", "api.connections_per_source=8"];
     let member = Member::start(&set).ready();
     let began = Instant::now();
-    let (mut silent, mut dripping, mut body) = (member.connect(), member.connect(), member.connect());
+    let mut silent = member.connect();
+    let mut dripping = member.connect();
+    let mut body = member.connect();
     dripping.write_all(b"GET / HTTP/1.1\r\nhost: a\r\nx-drip: ").unwrap();
     body.write_all(b"POST /v1/nodes HTTP/1.1\r\nhost: a\r\nx-auth-token: member\r\ncontent-length: 9\r\n\r\n{").unwrap();
     assert_eq!(rest(&mut silent), "");
@@ -294,7 +297,8 @@ fn pair(directory: &Path) -> (PathBuf, PathBuf, reqwest::Certificate) {
     let authority = CertificateAuthority::new("an authority of the tests", now_ms).unwrap();
     let names = vec!["127.0.0.1".to_owned(), "localhost".to_owned()];
     let issued = authority.issue(&Request { name: "localhost".to_owned(), names, now_ms, valid: Duration::from_secs(3600) }).unwrap();
-    let (certificate, key) = (directory.join("tls.crt"), directory.join("tls.key"));
+    let certificate = directory.join("tls.crt");
+    let key = directory.join("tls.key");
     std::fs::write(&key, issued.key.pem()).unwrap();
     std::fs::write(&certificate, issued.certificate_pem).unwrap();
     (certificate, key, reqwest::Certificate::from_pem(authority.certificate_pem().as_bytes()).unwrap())

@@ -19,7 +19,8 @@ fn a_certificate_that_peers_would_reject_is_refused_by_the_poll_the_command_and_
     second.kill();
     second.start(&["--set=peer.tls_reload=50ms"]);
     second.status();
-    let (own, group) = (tls_dir(&second).to_owned(), fs::read_to_string(path("pki/cluster.id")).unwrap());
+    let own = tls_dir(&second).to_owned();
+    let group = fs::read_to_string(path("pki/cluster.id")).unwrap();
     let pki = |arguments: &[&str], dir: &str| said(&run(&[&["pki"], arguments, &["--dir", path(dir).to_str().unwrap()]].concat()));
     for dir in ["good", "short", "other"] {
         fs::create_dir(path(dir)).unwrap();
@@ -74,7 +75,8 @@ fn a_key_file_without_the_active_key_and_a_configuration_that_cannot_start_are_r
     assert!(post(&member.address, "/v1/baymodels", r#"{"name":"m","coe":"swarm","image_id":"i"}"#).0.contains("201"));
     wait_until("a cluster is accepted", || post(&member.address, "/v1/bays", r#"{"name":"web","baymodel_id":"m"}"#).0.contains("201"));
 
-    let (key, status) = (fs::read_to_string(path("key")).unwrap(), said(&member.ask(&["secrets", "status"])));
+    let key = fs::read_to_string(path("key")).unwrap();
+    let status = said(&member.ask(&["secrets", "status"]));
     fs::copy(path("other"), path("key")).unwrap();
     assert!(complaint(&member.ask(&["config", "reload"])).contains("the stored secrets are encrypted with"));
     wait_until("the poll refuses it", || member.program.read_log().contains("failed to reload changed files"));

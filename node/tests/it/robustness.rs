@@ -78,7 +78,8 @@ fn a_checksum_mismatch_stops_a_running_member() {
     let files = std::fs::read_dir(member.data.join("state-000001")).unwrap().map(|entry| entry.unwrap().path());
     let mut damaged = 0;
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "sst")) {
-        let (bytes, file) = (std::fs::read(&path).unwrap(), std::fs::File::options().write(true).open(&path).unwrap());
+        let bytes = std::fs::read(&path).unwrap();
+        let file = std::fs::File::options().write(true).open(&path).unwrap();
         for (offset, _) in (0..).zip(bytes.windows(MARKER.len())).filter(|(_, window)| *window == MARKER.as_bytes()) {
             file.write_all_at(b"!", offset).unwrap();
             damaged += 1;

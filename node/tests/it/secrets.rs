@@ -100,7 +100,8 @@ fn a_planted_secret_is_found_in_no_file_snapshot_or_log() {
     while !post(&first.address, "/v1/bays", r#"{"name":"web","baymodel_id":"m"}"#).0.contains("201") {
         assert!(began.elapsed() < Duration::from_secs(30), "the members do not say which drivers they have");
     }
-    let (private, public) = (canary(), canary());
+    let private = canary();
+    let public = canary();
     let pair = format!(r#"{{"name":"p","bay_uuid":"web","certificate":"{public}","private_key":"{private}"}}"#);
     let made = post(&second.address, "/v1/x509keypairs", &pair);
     assert!(made.0.contains("201") && made.1.contains(&private), "{made:?}");
@@ -141,7 +142,8 @@ fn a_member_with_another_key_for_secrets_does_not_start() {
         assert!(said(&run(&["pki", "key", &path])).contains("copy it to every member"));
         format!("secrets.key_file={path}")
     };
-    let (ours, other) = (key("ours"), key("other"));
+    let ours = key("ours");
+    let other = key("other");
     let again = run(&["pki", "key", directory.path().join("ours").to_str().unwrap()]);
     assert!(complaint(&again).ends_with("nothing was overwritten"), "{}", complaint(&again));
     let more = ["--tokens", tokens.to_str().unwrap(), "--set", "drivers.docker.endpoint=tcp://127.0.0.1:1", "--set"];
@@ -188,7 +190,8 @@ fn keys_are(member: &Member, expected: impl Fn(&[serde_json::Value]) -> bool) {
 #[test]
 fn master_key_rotates_under_load() {
     let directory = tempfile::tempdir().unwrap();
-    let (pki, tokens) = (directory.path().join("pki"), directory.path().join("tokens.toml"));
+    let pki = directory.path().join("pki");
+    let tokens = directory.path().join("tokens.toml");
     said(&run(&["pki", "init", "--dir", pki.to_str().unwrap()]));
     std::fs::write(&tokens, "[[token]]\ntoken = \"secret\"\nproject_id = \"p\"\nuser_id = \"alice\"\nroles = [\"admin\"]\n").unwrap();
     let set = ["drivers.docker.endpoint=tcp://127.0.0.1:1", "secrets.key_reload=50ms", "api.default_quota=100000"];
@@ -216,7 +219,8 @@ fn master_key_rotates_under_load() {
     let own = |number: u64| pki.join(format!("member-{number}")).join("secrets.key");
     let next = directory.path().join("next.key");
     said(&run(&["pki", "key", next.to_str().unwrap()]));
-    let (new, old) = (std::fs::read_to_string(&next).unwrap(), std::fs::read_to_string(own(1)).unwrap());
+    let new = std::fs::read_to_string(&next).unwrap();
+    let old = std::fs::read_to_string(own(1)).unwrap();
     std::fs::write(own(1), format!("{new}{old}")).unwrap();
     keys_are(first, |keys| keys.len() == 2);
     let early = complaint(&first.ask(&["secrets", "rotate"]));

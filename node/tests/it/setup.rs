@@ -28,7 +28,8 @@ struct Site {
 
 impl Site {
     fn new() -> Self {
-        let (backend, directory) = (block_on(Backend::start_cloud()).unwrap(), tempfile::tempdir().unwrap());
+        let backend = block_on(Backend::start_cloud()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
         backend.cloud(|cloud| {
             cloud.resources.add("networks", json!({"name": "public", "router:external": true}));
             for (name, vcpus, ram, disk) in
@@ -121,7 +122,8 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 fn two_runs_lead_to_a_template_and_a_third_changes_nothing() {
     let mut site = Site::new();
     site.backend.cloud(|cloud| cloud.catalog.retain(|endpoint| ![Service::Cinder, Service::Octavia].contains(&endpoint.service)));
-    let (empty, plan) = (site.state(), site.run(&format!("{} --plan", site.first_options())));
+    let empty = site.state();
+    let plan = site.run(&format!("{} --plan", site.first_options()));
     assert_eq!(site.state(), empty);
     assert_eq!(site.run(&site.first_options())["actions"], plan["actions"]);
     assert_eq!(site.list("images")[0]["kube_version"], "v1.34.3");
@@ -161,7 +163,8 @@ fn magnum_s_endpoint_is_replaced_only_on_request() {
     assert!(report["notes"].to_string().contains("--replace-endpoint"), "{report}");
     assert_eq!(site.list("endpoints"), magnum);
     site.run("--replace-endpoint");
-    let (endpoints, url) = (site.list("endpoints"), format!("https://{}/v1", site.member.address));
+    let endpoints = site.list("endpoints");
+    let url = format!("https://{}/v1", site.member.address);
     assert_eq!(Vec::from_iter(endpoints.iter().map(|endpoint| endpoint["url"] == url)), [true, false, true]);
 }
 
@@ -193,7 +196,8 @@ fn a_lost_key_is_reported_and_never_replaced() {
     site.run(&site.first_options());
     for name in ["secrets.key", "ca.key", "cluster.id", "ca.pem"] {
         fs::remove_file(site.path(&format!("site/pki/{name}"))).unwrap();
-        let (before, output) = (site.state(), site.run_as("admin", ""));
+        let before = site.state();
+        let output = site.run_as("admin", "");
         assert!(String::from_utf8_lossy(&output.stdout).contains(name) && site.state() == before, "{output:?}");
     }
     for name in ["etc/api.pem", "api-ca.pem", "pki/api-ca.key"] {
@@ -207,7 +211,8 @@ fn a_lost_key_is_reported_and_never_replaced() {
 fn a_member_s_files_replace_a_lost_directory() {
     let site = Site::new();
     site.run(&site.first_options());
-    let (accounts, etc) = (site.state().0, files(&site.path("site/etc")));
+    let accounts = site.state().0;
+    let etc = files(&site.path("site/etc"));
     fs::rename(site.path("site"), site.path("lost")).unwrap();
     assert!(complaint(&site.run_as("admin", &site.first_options())).contains("If its members still run, restore"));
     fs::create_dir(site.path("site")).and_then(|()| fs::rename(site.path("lost/etc"), site.path("site/etc"))).unwrap();
@@ -236,13 +241,15 @@ fn a_later_run_names_the_options_that_it_does_not_apply() {
 fn a_refusal_changes_nothing() {
     let site = Site::new();
     let refuses = |user: &str, options: &str, reason: &str| {
-        let (before, output) = (site.state(), site.run_as(user, options));
+        let before = site.state();
+        let output = site.run_as(user, options);
         assert!(complaint(&output).contains(reason), "{options}: {output:?}");
         assert_eq!(site.state(), before, "{options}");
     };
     fs::write(site.path("packed.qcow2"), b"\xfd7zXZ").unwrap();
     fs::write(site.path("cut.qcow2"), &qcow2("")[..40]).unwrap();
-    let (first, bare) = (site.first_options(), "--members 127.0.0.1 --api-url https://127.0.0.1:1024");
+    let first = site.first_options();
+    let bare = "--members 127.0.0.1 --api-url https://127.0.0.1:1024";
     refuses("demo", &first, "needs the role admin");
     for (options, reason) in [
         ("", "needs --members and --api-url"),

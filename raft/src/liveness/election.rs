@@ -47,7 +47,8 @@ impl RaftView {
     async fn of(core: &MemberCore) -> Result<Self, Error> {
         let own = core.shared.identity.member.0;
         let view = core.raft.with_raft_state(move |state| {
-            let (effective, committed) = (state.membership_state.effective(), state.membership_state.committed());
+            let effective = state.membership_state.effective();
+            let committed = state.membership_state.committed();
             Self {
                 vote: *state.vote_ref(),
                 refreshed: Instant::now() - state.vote_last_modified().map_or(Duration::ZERO, |at| at.elapsed()),
@@ -110,9 +111,12 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
 
 async fn time_elections(core: &MemberCore) -> Result<(), Error> {
     let shared = &core.shared;
-    let (min, max) = (shared.settings.election_min, shared.settings.election_max);
+    let min = shared.settings.election_min;
+    let max = shared.settings.election_max;
     let draw = || min + ((max - min) / 1024) * u32::try_from(shared.platform.rng.number() % 1024).unwrap_or(0);
-    let (mut timeout, mut attempted, mut led_term) = (draw(), None, None);
+    let mut timeout = draw();
+    let mut attempted = None;
+    let mut led_term = None;
     let mut campaigned = false;
     shared.store.repair.checked().await;
     // An error means that Raft has stopped, which is reported elsewhere.
@@ -148,7 +152,8 @@ async fn time_elections(core: &MemberCore) -> Result<(), Error> {
             continue;
         }
         let began = Instant::now();
-        (timeout, attempted) = (draw(), Some(began));
+        timeout = draw();
+        attempted = Some(began);
         // The leader's next heartbeat may be waiting for this member's own fsync, and so would its vote.
         if (alone || shared.liveness.timing.disk_wait().is_none()) && wins_pre_vote(core, &view).await? {
             let unchanged = RaftView::of(core).await.is_ok_and(|now| now.vote == view.vote && !now.has_live_leader(core));

@@ -15,7 +15,8 @@ pub(crate) fn is_only_voter(core: &MemberCore) -> bool {
 
 /// On a leader, returns the time since a quorum last acknowledged or elected it.
 pub(crate) fn quorum_age(core: &MemberCore) -> Option<Duration> {
-    let (elected, alone) = (core.shared.liveness.leadership.borrow().since, is_only_voter(core));
+    let elected = core.shared.liveness.leadership.borrow().since;
+    let alone = is_only_voter(core);
     let metrics = core.raft.metrics();
     let metrics = metrics.borrow_watched();
     if metrics.state != ServerState::Leader {

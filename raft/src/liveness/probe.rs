@@ -48,7 +48,8 @@ mod tests {
     async fn only_a_refusal_after_the_last_heartbeat_counts() {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let (address, heard) = (socket.local_addr().unwrap().to_string(), Instant::now() - Duration::from_millis(1));
+        let address = socket.local_addr().unwrap().to_string();
+        let heard = Instant::now() - Duration::from_millis(1);
         let probe = LeaderProbe::default();
         probe.run(&Tcp, &address, Duration::from_secs(60)).await;
         assert!(probe.refused_since(heard).is_some());

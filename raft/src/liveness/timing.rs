@@ -136,7 +136,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_busy_disk_is_not_a_stalled_one() {
         let timing = Timing::new(&Settings::default());
-        let (first, second) = (timing.flush_began(), timing.flush_began());
+        let first = timing.flush_began();
+        let second = timing.flush_began();
         tokio::time::advance(ms(200)).await;
         assert_eq!(timing.disk_wait(), Some(ms(200)));
         timing.flush_ended(first);

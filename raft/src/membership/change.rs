@@ -431,7 +431,8 @@ async fn hand_over(core: &Arc<MemberCore>, view: &MembershipView, to: Option<Mem
     };
     let mut leadership = core.shared.liveness.leadership.subscribe();
     let own = view.own;
-    let (term, limit) = (leadership.borrow().term, core.shared.liveness.timing.lease() * 3);
+    let term = leadership.borrow().term;
+    let limit = core.shared.liveness.timing.lease() * 3;
     core.shared.tasks.spawn(resign_after(core.clone(), term, limit));
     core.raft.trigger().transfer_leader(target.0).await.map_err(|fatal| ChangeError::Later(fatal.to_string()))?;
     let taken_over = leadership.wait_for(|current| current.leader.is_some_and(|leader| leader != own));

@@ -100,7 +100,9 @@ async fn check_token(core: &MemberCore, member: MemberId, secret: &[u8], deadlin
         || ChangeError::refused(format!("the join token is not valid for member {member}; create a new one with `jeroboam member add`"));
     let name = record.ok_or_else(wrong)?.name;
     let mut parts = name.split(':');
-    let (title, expected, expires) = (parts.next(), parts.next(), parts.next());
+    let title = parts.next();
+    let expected = parts.next();
+    let expires = parts.next();
     if title != Some(INVITATION) || expected != Some(digest(secret).as_str()) {
         return Err(wrong());
     }
@@ -121,7 +123,8 @@ pub(crate) async fn ask_to_join(core: &MemberCore, token: &JoinToken, own: &Addr
         let result = Box::pin(ask(core, token, &contact, own, deadline.min(Instant::now() + ATTEMPT_TIMEOUT))).await;
         (contact, result)
     };
-    let (mut attempts, mut asked) = (FuturesUnordered::new(), 0);
+    let mut attempts = FuturesUnordered::new();
+    let mut asked = 0;
     let mut last = Error::Timeout;
     let result = loop {
         tokio::select! {
@@ -152,7 +155,8 @@ pub(crate) async fn ask_to_join(core: &MemberCore, token: &JoinToken, own: &Addr
 
 /// Sends the join request to one contact, and notes the contacts that it leads to.
 async fn ask(core: &MemberCore, token: &JoinToken, (member, address): &Contact, own: &Addresses, deadline: Instant) -> Result<(), Error> {
-    let (member, contacts) = (*member, &core.shared.membership.contacts);
+    let member = *member;
+    let contacts = &core.shared.membership.contacts;
     let within = deadline.saturating_duration_since(Instant::now());
     let request = wire::encode(&JoinRequest {
         secret: token.secret().clone(),

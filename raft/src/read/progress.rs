@@ -115,7 +115,8 @@ mod tests {
     async fn wakes_those_whose_index_was_reached() {
         let progress = Progress::new(3);
         assert!(progress.reached(2).await);
-        let (mut five, mut six) = (Box::pin(progress.reached(5)), Box::pin(progress.reached(6)));
+        let mut five = Box::pin(progress.reached(5));
+        let mut six = Box::pin(progress.reached(6));
         assert_eq!(((&mut five).now_or_never(), (&mut six).now_or_never()), (None, None));
         progress.advance(4);
         assert_eq!((&mut five).now_or_never(), None);

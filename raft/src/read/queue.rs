@@ -108,7 +108,8 @@ mod tests {
     #[tokio::test]
     async fn failed_round_is_retried_for_remaining_waiters() {
         let reads = ReadQueue::default();
-        let (_stays, leaves) = (reads.state().unwrap(), reads.index().unwrap());
+        let _stays = reads.state().unwrap();
+        let leaves = reads.index().unwrap();
         reads.wait_for_reads().await;
         let round = reads.take();
         assert_eq!(round.len(), 2);

@@ -148,7 +148,8 @@ async fn await_quorum(claim: &LeaderClaim, acks: &mut BTreeSet<u64>, responses: 
 /// because cancelling it would close its stream.
 fn ask(core: &MemberCore, vote: Vote, (voter, address): (u64, String), deadline: Instant, acks: mpsc::Sender<u64>) {
     let Some(permit) = core.shared.read.rounds.permit(voter) else { return };
-    let (shared, peers) = (core.shared.clone(), core.peers.clone());
+    let shared = core.shared.clone();
+    let peers = core.peers.clone();
     let request = AppendEntriesRequest::<Types> { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
     let request = wire::encode(&wire::AppendRequest::from(request));
     let idle = shared.read.rounds.idle_streams().get_mut(&voter).and_then(Vec::pop);

@@ -58,7 +58,8 @@ pub(super) async fn purge(core: &MemberCore, force: bool, keep: u64) -> Result<(
     let applied = shared.read.progress.applied();
     let before = index_of(core.raft.data_metrics().borrow_watched().snapshot.as_ref());
     // The settings bound the log's size, so a bundle counts as its proposals.
-    let (entries, bundled) = (applied.saturating_sub(before).max(1), shared.store.bundled.load(Ordering::Relaxed));
+    let entries = applied.saturating_sub(before).max(1);
+    let bundled = shared.store.bundled.load(Ordering::Relaxed);
     let in_entries = |proposals: u64| if bundled == 0 { proposals } else { proposals.saturating_mul(entries).div_ceil(entries + bundled) };
     let is_due = applied >= before.saturating_add(if force { 1 } else { in_entries(shared.settings.purge_step) });
     // A few entries say little about the size of those before them.

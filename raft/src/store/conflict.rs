@@ -57,7 +57,8 @@ fn check(shared: &Shared, leader: Vote, lacks: impl FnOnce(LogId) -> Result<bool
         if !lacks(committed).map_err(unavailable)? || leader.leader_id < stored_vote(shared).map_err(unavailable)?.leader_id {
             return Ok(());
         }
-        let (member, term) = (leader.leader_id.node_id, leader.leader_id.term);
+        let member = leader.leader_id.node_id;
+        let term = leader.leader_id.term;
         declare(shared, &format!("member {member} leads term {term} without entry {}, which is committed here", committed.index));
     }
     Err(Status::failed_precondition(Unready::Conflict.as_str()))

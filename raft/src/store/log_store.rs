@@ -120,7 +120,8 @@ impl RaftLogReader<Types> for LogStore {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         // Only apply reads this way. A purged entry that it needs is an error, never skipped.
-        let (range, store) = (half_open(&range), self.clone());
+        let range = half_open(&range);
+        let store = self.clone();
         // Read in chunks: a starting member may replay a hundred thousand entries.
         stream::unfold(Some((range, Vec::new().into_iter())), move |state| {
             let next = store.next_entry(state);
@@ -192,7 +193,8 @@ impl RaftLogStorage<Types> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let mut encoded = Vec::new();
-        let (mut newest, mut term) = (0, 0);
+        let mut newest = 0;
+        let mut term = 0;
         for entry in entries {
             if let Payload::Normal(command) = &entry.payload {
                 newest = newest.max(command.at_ms);
@@ -202,7 +204,9 @@ impl RaftLogStorage<Types> for LogStore {
         }
         model::fault_point!("raft::log::append");
         self.shared.write.clock.observe(newest, term);
-        let (shared, count, began) = (self.shared.clone(), encoded.len(), self.shared.liveness.timing.flush_began());
+        let shared = self.shared.clone();
+        let count = encoded.len();
+        let began = self.shared.liveness.timing.flush_began();
         self.log.append(encoded).then(move |result| {
             model::fault_point!("raft::log::flushed");
             shared.counters.flushed(count, began.elapsed());

@@ -54,7 +54,8 @@ pub(crate) fn committed(shared: &Shared) -> Result<Option<LogId>, Error> {
 pub(crate) async fn raise_vote(core: &MemberCore, leader_id: LeaderId) -> Result<(), Error> {
     // The response goes to no candidate, so the checks of the log and the lease do not apply.
     let any_log = LogId::new(LeaderId { term: u64::MAX, node_id: 0 }, 0);
-    let (vote, mut current) = (Vote { leader_id, committed: false }, stored_vote(&core.shared)?);
+    let vote = Vote { leader_id, committed: false };
+    let mut current = stored_vote(&core.shared)?;
     for _ in 0..RAISE_ATTEMPTS {
         // openraft skips its lease only for a request that names the current vote, which may have just changed.
         let request = VoteRequest { vote, last_log_id: Some(any_log), leadership_transfer_from: Some(current) };

@@ -79,7 +79,8 @@ impl<'a> Prober<'a> {
 
     /// Collects reports until all members have responded or failed, the deadline passes, or `enough` accepts a report.
     pub(super) async fn ask(&self, deadline: Instant, mut enough: impl FnMut(u64, &Report) -> bool) -> Result<Reports, Error> {
-        let (core, shared) = (self.core, &self.core.shared);
+        let core = self.core;
+        let shared = &self.core.shared;
         let own = Position::read(shared)?;
         let mut request = wire::VoteRequest::from(VoteRequest::<Types>::new(own.vote, own.last));
         request.probe = true;

@@ -75,7 +75,8 @@ impl SpaceAlarm {
     pub(crate) fn set_voters(&self, own: u64, voters: BTreeSet<u64>) {
         let mut reports = self.reports();
         reports.followers.retain(|_, at| at.elapsed() < REPORT);
-        (reports.learner, reports.voters) = (!voters.contains(&own), voters);
+        reports.learner = !voters.contains(&own);
+        reports.voters = voters;
     }
 
     /// Records that the leader has raised the alarm.
@@ -139,7 +140,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_voters_raise_the_alarm() {
-        let (leader, learner) = (SpaceAlarm::default(), SpaceAlarm::default());
+        let leader = SpaceAlarm::default();
+        let learner = SpaceAlarm::default();
         learner.measured(Space { available: 1, total: 10_000 }, 800);
         leader.follower_is_low(4);
         for (voters, raised) in [([1, 2, 3], false), ([1, 2, 4], true)] {

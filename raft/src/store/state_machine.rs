@@ -130,7 +130,9 @@ impl StateMachine {
         let index = log_id.index;
         let term = log_id.leader_id.term;
         let entry = model::Entry { index, term, at_ms, payload: &command.payload };
-        let (shared, mut reused, mut proposals) = (&self.shared, None, 0);
+        let shared = &self.shared;
+        let mut reused = None;
+        let mut proposals = 0;
         let Batch { transaction, outcomes, committed, .. } = batch;
         let mut changes = Vec::new();
         let result = model::apply_all(transaction, &entry, &mut |payload, mut applied| {

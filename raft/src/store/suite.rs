@@ -43,7 +43,8 @@ enum Builder {
 
 impl StoreBuilder<Types, LogStore, StateMachine, (TempDir, SimDisk)> for Builder {
     async fn build(&self) -> Result<((TempDir, SimDisk), LogStore, StateMachine), StorageError<Types>> {
-        let (directory, simulated) = (tempfile::tempdir().unwrap(), SimDisk::new(7));
+        let directory = tempfile::tempdir().unwrap();
+        let simulated = SimDisk::new(7);
         let disk: Arc<dyn Disk> = match self {
             Self::RocksDb => RocksDisk::open(directory.path().join("data")).unwrap(),
             Self::Simulated => simulated.attach(),

@@ -83,7 +83,8 @@ pub(crate) async fn run(core: Arc<MemberCore>) {
 
 async fn survey(core: &MemberCore) -> Result<(), Error> {
     let shared = &core.shared;
-    let (own, survey) = (shared.identity.member, &shared.store.survey);
+    let own = shared.identity.member;
+    let survey = &shared.store.survey;
     let mut prober = Prober::new(core).await?;
     loop {
         // An entry that is committed during the round may be newer than the logs that were reported before it.

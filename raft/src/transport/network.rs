@@ -121,7 +121,8 @@ impl Connection {
         let mut request = with_health(&self.shared, request);
         request.round_trip_us = self.round_trip.take().and_then(|took| u64::try_from(took.as_micros()).ok());
         request.clock = Some(self.shared.write.clock.reading()).filter(|clock| clock.running);
-        let (request, began) = (wire::encode(&request), Instant::now());
+        let request = wire::encode(&request);
+        let began = Instant::now();
         let (exchange, opened) = match self.heartbeats.take().filter(|(_, opened)| opened.elapsed() < HEARTBEAT_STREAM_LIFE) {
             Some((stream, opened)) => (stream.ask(request).await, opened),
             None => {

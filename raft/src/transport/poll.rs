@@ -20,10 +20,14 @@ pub(crate) fn members(
 ) -> mpsc::Receiver<(u64, wire::VoteResponse)> {
     let (sender, responses) = mpsc::channel(membership.nodes().count().max(1));
     request.clock = Some(core.shared.write.clock.reading());
-    let (body, within) = (wire::encode(&request), core.shared.settings.rpc_timeout());
+    let body = wire::encode(&request);
+    let within = core.shared.settings.rpc_timeout();
     for member in targets.filter(|member| *member != core.shared.identity.member.0) {
         let Some(address) = membership.get_node(&member).map(|node| node.addresses.peer.clone()) else { continue };
-        let (shared, peers, body, sender) = (core.shared.clone(), core.peers.clone(), body.clone(), sender.clone());
+        let shared = core.shared.clone();
+        let peers = core.peers.clone();
+        let body = body.clone();
+        let sender = sender.clone();
         core.shared.tasks.spawn(async move {
             let to = Destination { member: MemberId(member), address: &address, purpose: Purpose::Log };
             let response = Box::pin(peers.unary(to, method::PRE_VOTE, body, within)).await;

@@ -57,7 +57,8 @@ pub(crate) fn append_stream(
     core: Arc<MemberCore>,
     messages: Streaming<Bytes>,
 ) -> impl Stream<Item = Result<Bytes, Status>> + Send + 'static {
-    let (raft, shared) = (core.raft.clone(), core.shared.clone());
+    let raft = core.raft.clone();
+    let shared = core.shared.clone();
     let requests = messages
         .map(move |message| message.and_then(|bytes| decode_append(&core, bytes)))
         .take_while(|request| {
@@ -92,7 +93,8 @@ pub(crate) async fn vote(core: &MemberCore, body: Bytes) -> Result<Bytes, Status
 /// Serves a pre-vote request or a repair probe.
 pub(crate) async fn pre_vote(core: &MemberCore, from: MemberId, body: Bytes) -> Result<Bytes, Status> {
     let request = wire::read::<wire::VoteRequest>("vote request", body)?;
-    let (is_probe, loss) = (request.probe, request.loss());
+    let is_probe = request.probe;
+    let loss = request.loss();
     core.shared.write.clock.compare(request.clock);
     let mut response = wire::VoteResponse::from(election::pre_vote(core, &request.into()).await.map_err(fatal)?);
     response.probe = is_probe.then(|| probe::serve(core, from, loss)).transpose().map_err(fatal)?;

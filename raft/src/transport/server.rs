@@ -175,7 +175,8 @@ impl Service<http::Request<Incoming>> for ConnectionService {
             let mut grpc = Grpc::new(RawCodec).max_decoding_message_size(max).max_encoding_message_size(max);
             let path = request.uri().path().to_owned();
             let handler = tower::service_fn(move |messages: Request<Streaming<Bytes>>| {
-                let (service, path) = (service.clone(), path.clone());
+                let service = service.clone();
+                let path = path.clone();
                 async move { service.route(from, &path, messages.into_inner()).await.map(Response::new) }
             });
             Ok(grpc.streaming(handler, request).await)

@@ -50,12 +50,14 @@ pub(crate) fn run(core: Arc<MemberCore>) -> impl Future<Output = ()> {
         let mut may_bundle = false;
         while let Some((batch, round)) = batcher.next().await {
             may_bundle = may_bundle || (batch.len() > 1 && knows_bundles(&core));
-            let (at_ms, mut rest) = (core.shared.write.clock.now_ms(), batch.into_iter());
+            let at_ms = core.shared.write.clock.now_ms();
+            let mut rest = batch.into_iter();
             while rest.len() > 0 {
                 let footprints = rest.as_slice().iter().map(|proposal| (proposal.footprint, proposal.payload.len()));
                 let count = if may_bundle { bundler::next_entry(footprints) } else { 1 };
                 let mut proposals = Vec::from_iter(rest.by_ref().take(count));
-                let (command, round) = (take_command(at_ms, &mut proposals), round.clone());
+                let command = take_command(at_ms, &mut proposals);
+                let round = round.clone();
                 let responder = ProposalResponder::new(move |rejection| {
                     proposals.iter().for_each(|proposal| proposal.proposer.completed(proposal.origin.sequence, rejection));
                     drop(round);
@@ -110,12 +112,15 @@ impl<T> Batcher<T> {
 
     /// Waits for the next batch; `None` if the queue is closed. Not cancel safe.
     async fn next(&mut self) -> Option<(Vec<T>, RoundGuard)> {
-        let (mut batch, mut first) = (Vec::new(), None);
+        let mut batch = Vec::new();
+        let mut first = None;
         loop {
-            let (now, due) = (Instant::now(), first.map(|first| self.due(first, batch.len())));
+            let now = Instant::now();
+            let due = first.map(|first| self.due(first, batch.len()));
             if due.is_some_and(|due| due <= now) {
                 let (guard, end) = oneshot::channel();
-                (self.round, self.round_end) = (Round::InFlight { began: now, entries: batch.len() }, end);
+                self.round = Round::InFlight { began: now, entries: batch.len() };
+                self.round_end = end;
                 return Some((batch, Arc::new(guard)));
             }
             tokio::select! {
@@ -158,7 +163,8 @@ mod tests {
 
     /// Proposes at these times. Returns the time and size of each batch, if a round takes `round_ms`.
     async fn batches(arrivals_ms: &'static [u64], round_ms: u64) -> Vec<(u128, usize)> {
-        let ((sender, receiver), began) = (mpsc::channel(100), Instant::now());
+        let (sender, receiver) = mpsc::channel(100);
+        let began = Instant::now();
         let settings = Settings { batch_entries: 4, batch_delay: Duration::from_millis(10), ..Settings::default() };
         tokio::spawn(async move {
             for (number, at) in arrivals_ms.iter().enumerate() {
@@ -167,7 +173,9 @@ mod tests {
             }
             sleep(Duration::from_secs(1)).await;
         });
-        let (mut batcher, mut batches, mut order) = (Batcher::new(receiver, &settings), Vec::new(), Vec::new());
+        let mut batcher = Batcher::new(receiver, &settings);
+        let mut batches = Vec::new();
+        let mut order = Vec::new();
         while let Some((batch, round)) = batcher.next().await {
             batches.push((began.elapsed().as_millis(), batch.len()));
             order.extend(batch);

@@ -29,7 +29,8 @@ impl Footprint {
 
 /// Returns how many of these proposals, each given with its size, go into the next entry: at least one.
 pub(super) fn next_entry(proposals: impl Iterator<Item = (Footprint, usize)>) -> usize {
-    let (mut taken, mut bytes) = (Vec::with_capacity(bundle::PROPOSALS_MAX), 0);
+    let mut taken = Vec::with_capacity(bundle::PROPOSALS_MAX);
+    let mut bytes = 0;
     for (footprint, size) in proposals.take(bundle::PROPOSALS_MAX) {
         bytes += size;
         if bytes > BYTES_MAX || !taken.iter().all(|other| footprint.is_independent_of(*other)) {

@@ -78,14 +78,16 @@ impl LogClock {
         let mut anchor = self.anchor();
         anchor.advance(at_ms);
         if term > anchor.reading.term {
-            (anchor.reading.term, anchor.reading.running) = (term, false);
+            anchor.reading.term = term;
+            anchor.reading.running = false;
         }
     }
 
     /// Makes this clock the reference for `term`, which this member leads.
     pub(crate) fn lead(&self, term: u64) {
         let mut anchor = self.anchor();
-        (anchor.reading.term, anchor.reading.running) = (term, true);
+        anchor.reading.term = term;
+        anchor.reading.running = true;
     }
 
     /// Sets the clock by a leader's heartbeat.
@@ -99,7 +101,8 @@ impl LogClock {
             anchor.set(leader);
         }
         anchor.advance(leader.at_ms);
-        (anchor.reading.term, anchor.reading.running) = (leader.term, true);
+        anchor.reading.term = leader.term;
+        anchor.reading.running = true;
     }
 
     /// Takes a peer's clock if it has a later source, or the same source and a later time. Older releases send none.

@@ -56,7 +56,8 @@ impl MemberCore {
             min_version: model::version::needed(&command),
             command: Some(command),
         };
-        let (encoded, limit) = (record::encode(&proposal), shared.settings.max_command_bytes);
+        let encoded = record::encode(&proposal);
+        let limit = shared.settings.max_command_bytes;
         if encoded.len() > limit {
             return Err(Error::TooLarge { size: encoded.len(), limit });
         }

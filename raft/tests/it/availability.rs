@@ -53,7 +53,8 @@ async fn a_leader_that_refuses_connections_is_replaced_before_its_lease_ends() {
         let mut cluster = Simulated::of(size, Settings::default()).await;
         for _ in 0..size {
             let leader = cluster.settle().await;
-            let (survivor, term) = (leader % size + 1, cluster.handle(leader).status().term);
+            let survivor = leader % size + 1;
+            let term = cluster.handle(leader).status().term;
             cluster.kill(leader).await;
             let died = Instant::now();
             cluster.write(survivor).await;
@@ -154,7 +155,8 @@ async fn a_transfer_to_a_member_that_has_just_crashed_ends_despite_reads() {
     for size in [3, 5, 7] {
         let mut cluster = Simulated::of(size, Settings::default()).await;
         let leader = cluster.settle().await;
-        let (handle, target) = (cluster.handle(leader), leader % size + 1);
+        let handle = cluster.handle(leader);
+        let target = leader % size + 1;
         cluster.kill(target).await;
         let began = Instant::now();
         // The caller gives up, and so cannot end the transfer.

@@ -48,7 +48,8 @@ async fn writes_and_linearizable_reads_never_wait_for_a_heartbeat() {
 
 #[tokio::test(start_paused = true)]
 async fn a_write_survives_its_leader_and_the_member_that_acknowledged_it() {
-    let (mut cluster, name) = (Simulated::of(7, Settings::default()).await, fresh_name());
+    let mut cluster = Simulated::of(7, Settings::default()).await;
+    let name = fresh_name();
     let index = done(cluster.handle(2).write(create(&name, 1), soon()).await.unwrap());
     cluster.isolate(&[1, 2]);
     cluster.kill(1).await;

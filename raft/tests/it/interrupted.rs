@@ -85,7 +85,8 @@ async fn a_wiped_voter_is_refused_by_the_members_that_call_it_when_its_contact_i
     for id in [1, 2] {
         cluster.kill(id).await;
     }
-    let (token, began) = (cluster.tokens[&2].clone(), Instant::now());
+    let token = cluster.tokens[&2].clone();
+    let began = Instant::now();
     assert_eq!(token.contacts.len(), 1);
     assert!(matches!(cluster.join(&token).await, Err(Error::Refused(reason)) if reason.contains("has lost its data")));
     assert!(began.elapsed() < Duration::from_secs(3));

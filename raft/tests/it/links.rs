@@ -74,9 +74,11 @@ impl Network for Host {
         let listener = self.links.lock().unwrap().listeners.get(address).cloned();
         let (other, backlog) = listener.ok_or(io::ErrorKind::ConnectionRefused)?;
         self.reachable(other).await;
-        let ((client, near), (far, server)) = (duplex(64 << 10), duplex(64 << 10));
+        let (client, near) = duplex(64 << 10);
+        let (far, server) = duplex(64 << 10);
         backlog.send(server).await.map_err(|_| io::ErrorKind::ConnectionRefused)?;
-        let ((near_in, near_out), (far_in, far_out)) = (split(near), split(far));
+        let (near_in, near_out) = split(near);
+        let (far_in, far_out) = split(far);
         tokio::spawn(self.clone().carry(other, near_in, far_out));
         tokio::spawn(self.clone().carry(other, far_in, near_out));
         Ok(Box::new(client))

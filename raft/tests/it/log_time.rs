@@ -42,7 +42,8 @@ impl Stopwatch {
 #[tokio::test(start_paused = true)]
 async fn a_joiner_takes_the_groups_time_whatever_its_wall_clock_says() {
     let mut cluster = Simulated::of(1, Settings::default()).await;
-    let (stopwatch, wall_ms) = (Stopwatch::start(&cluster), cluster.wall_ms);
+    let stopwatch = Stopwatch::start(&cluster);
+    let wall_ms = cluster.wall_ms;
     for wrong in [wall_ms + 2 * DAY_MS, wall_ms - 2 * DAY_MS] {
         cluster.wall_ms = wrong;
         let joiner = MemberId(cluster.join(&cluster.invite(1).await).await.unwrap());

@@ -92,7 +92,8 @@ async fn a_write_that_is_applied_after_its_members_removal_can_be_retried() {
 async fn the_leader_proposes_no_write_of_a_leaving_member() {
     let cluster = Cluster::of(3, settings()).await;
     let member = cluster.a_follower().await;
-    let (leaving, leader) = (cluster.handle(member), cluster.handle(cluster.leader().await));
+    let leaving = cluster.handle(member);
+    let leader = cluster.handle(cluster.leader().await);
     done(leaving.write(create(&fresh_name(), 1), soon()).await.unwrap());
     let writer = async || {
         while !leaving.removed() {
@@ -123,7 +124,9 @@ async fn removed_member_is_notified_even_after_downtime() {
     let mut cluster = Cluster::of(4, settings()).await;
     let leader = cluster.leader().await;
     let others: Vec<u64> = cluster.members.keys().copied().filter(|id| *id != leader).collect();
-    let (up, down, stays) = (others[0], others[1], others[2]);
+    let up = others[0];
+    let down = others[1];
+    let stays = others[2];
     cluster.handle(leader).remove(MemberId(up), soon()).await.unwrap();
     let refused = cluster.handle(up).call(MemberId(leader), "anything", Bytes::new(), soon()).await.unwrap_err();
     assert!(refused.to_string().contains("was removed"), "{refused}");

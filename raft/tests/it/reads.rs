@@ -36,7 +36,9 @@ async fn concurrent_reads_never_go_back_and_share_rounds() {
     let mut readers = JoinSet::new();
     for handle in cluster.handles() {
         for _ in 0..16 {
-            let (handle, name, acknowledged) = (handle.clone(), name.clone(), acknowledged.clone());
+            let handle = handle.clone();
+            let name = name.clone();
+            let acknowledged = acknowledged.clone();
             readers.spawn(async move {
                 for _ in 0..100 {
                     let before = acknowledged.load(Ordering::SeqCst);
@@ -147,7 +149,8 @@ async fn paused_leader_serves_no_stale_read() {
     for round in 0..8_u32 {
         let leader = cluster.leader().await;
         let others: Vec<u64> = cluster.members.keys().copied().filter(|id| *id != leader).collect();
-        let (old, mut work) = (cluster.handle(leader), JoinSet::new());
+        let old = cluster.handle(leader);
+        let mut work = JoinSet::new();
         // Many responses must arrive at once when they are released.
         cluster.valves[&leader].deafen();
         for _ in 0..40 {
@@ -160,7 +163,8 @@ async fn paused_leader_serves_no_stale_read() {
         done(cluster.handle(next).write(set(&name, round, None), soon()).await.unwrap());
         let mut reads = JoinSet::new();
         for pause in [0, 0, 1, 1, 2, 4] {
-            let (old, name) = (old.clone(), name.clone());
+            let old = old.clone();
+            let name = name.clone();
             reads.spawn(async move {
                 tokio::time::sleep(Duration::from_millis(pause)).await;
                 get(&old, &name, Consistency::Linearizable).await

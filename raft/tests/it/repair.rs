@@ -207,7 +207,8 @@ async fn a_member_that_moved_is_reached_once_its_address_is_recorded() {
     cluster.kill(3).await;
     let mut boot = cluster.boot(3, cluster.open(3).unwrap());
     assert_eq!(raft::recorded_addresses(&boot.store).unwrap().unwrap().peer, "member-3:1");
-    (boot.listen, boot.addresses.peer) = ("elsewhere:1".into(), "elsewhere:1".into());
+    boot.listen = "elsewhere:1".into();
+    boot.addresses.peer = "elsewhere:1".into();
     cluster.members.insert(3, raft::restart(boot).await.unwrap());
     assert!(matches!(cluster.handle(2).set_address(MemberId(3), "member-1:1".into(), soon()).await, Err(Error::Refused(_))));
     cluster.handle(2).set_address(MemberId(3), "elsewhere:1".into(), soon()).await.unwrap();

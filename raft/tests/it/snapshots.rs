@@ -60,8 +60,10 @@ async fn follower_ahead_of_the_snapshot_continues_after_lost_responses() {
     let cluster = Cluster::of(3, Settings { keep_entries: 1, ..settings() }).await;
     // On a busy machine the leader may give the silent connection up before the follower is ahead.
     for _ in 0..10 {
-        let (leading, unheard) = (cluster.leader().await, cluster.a_follower().await);
-        let (leader, follower) = (cluster.handle(leading), cluster.handle(unheard));
+        let leading = cluster.leader().await;
+        let unheard = cluster.a_follower().await;
+        let leader = cluster.handle(leading);
+        let follower = cluster.handle(unheard);
         let write = async || done(leader.write(create(&fresh_name(), 1), soon()).await.unwrap());
         cluster.assert_equal().await;
         cluster.valves[&unheard].mute();

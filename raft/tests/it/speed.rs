@@ -26,11 +26,13 @@ where
     Fut: Future<Output = ()> + Send,
 {
     let count = Arc::new(AtomicU64::new(0));
-    let (begun, cpu) = (Instant::now(), cpu_micros());
+    let begun = Instant::now();
+    let cpu = cpu_micros();
     let end = begun + Duration::from_secs(4);
     let mut tasks = JoinSet::new();
     for handle in cluster.handles().into_iter().cycle().take(callers) {
-        let (work, count) = (work.clone(), count.clone());
+        let work = work.clone();
+        let count = count.clone();
         tasks.spawn(async move {
             let mut took = Vec::new();
             while Instant::now() < end {
@@ -44,7 +46,8 @@ where
     }
     let mut took: Vec<Duration> = tasks.join_all().await.into_iter().flatten().collect();
     took.sort_unstable();
-    let (count, seconds) = (count.load(Ordering::Relaxed), begun.elapsed().as_secs_f64());
+    let count = count.load(Ordering::Relaxed);
+    let seconds = begun.elapsed().as_secs_f64();
     let cpu = (cpu_micros() - cpu) / count.max(1);
     let at = |share: usize| took[(took.len() - 1) * share / 100];
     println!("{what} x{callers}: {:.0}/s, p50 {:?}, p99 {:?}, {cpu} us CPU each", count as f64 / seconds, at(50), at(99));

@@ -71,9 +71,11 @@ async fn members_with_certificates_work_and_others_are_kept_out() {
 
 #[test]
 fn replaced_certificate_applies_to_every_clone() {
-    let (ca, cluster) = (authority(), Uuid::from_u128(5));
+    let ca = authority();
+    let cluster = Uuid::from_u128(5);
     let used = issue(&ca, cluster, MemberId(1));
-    let (clone, before) = (used.clone(), format!("{used:?}"));
+    let clone = used.clone();
+    let before = format!("{used:?}");
     used.replace(&issue(&ca, cluster, MemberId(1)));
     assert_ne!(format!("{clone:?}"), before);
     assert_eq!(format!("{clone:?}"), format!("{used:?}"));

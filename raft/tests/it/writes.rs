@@ -42,7 +42,8 @@ async fn independent_writes_share_entries_across_a_failover() {
     // A first snapshot within `keep_entries` of the step purges nothing, so the writes must suffice for a second.
     let compacting = Settings { purge_step: 650, keep_entries: 100, purge_interval: Duration::from_millis(50), ..settings() };
     let mut cluster = Cluster::of(3, compacting).await;
-    let (leader, mut writes) = (cluster.leader().await, JoinSet::new());
+    let leader = cluster.leader().await;
+    let mut writes = JoinSet::new();
     for number in 1..=1_500_u64 {
         let handle = cluster.handle((leader + number / 100 % 2) % 3 + 1);
         let command = Command::TemplateCreate(TemplateCreate { id: uuid::Uuid::from_u128(number.into()).into(), ..Default::default() });

@@ -56,13 +56,16 @@ impl<R: Read> Reader<R> {
 
     /// Like [`Self::verify`], and passes each key and value to `visit`. The rows can be trusted only once this has returned `Ok`.
     pub fn rows(self, mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), Error>) -> Result<Summary, Error> {
-        let (mut digest, mut rows, mut unpacked) = (RowDigest::default(), 0, Vec::new());
+        let mut digest = RowDigest::default();
+        let mut rows = 0;
+        let mut unpacked = Vec::new();
         let summary = self.frames(|payload| {
             unpacked.clear();
             DeflateDecoder::new(payload).take(frame::MAX_BYTES.into()).read_to_end(&mut unpacked).map_err(damaged)?;
             let mut rest = unpacked.as_slice();
             while !rest.is_empty() {
-                let (key, value) = (take_part(&mut rest)?, take_part(&mut rest)?);
+                let key = take_part(&mut rest)?;
+                let value = take_part(&mut rest)?;
                 digest.add(key, value);
                 rows += 1;
                 visit(key, value)?;

@@ -69,7 +69,8 @@ impl<W: Write> Writer<W> {
 
     fn finish(mut self, header: Header) -> io::Result<Summary> {
         self.end_frame()?;
-        let (rows, digest) = (self.rows, self.digest.finish());
+        let rows = self.rows;
+        let digest = self.digest.finish();
         let trailer = Trailer { rows, digest: digest.to_vec() };
         let bytes = self.bytes + frame::write(&mut self.output, frame::TRAILER, &trailer.encode_to_vec())?;
         self.output.flush()?;

@@ -244,7 +244,8 @@ impl Log {
         let mut full = false;
         let mut next = kept.start;
         if !kept.is_empty() {
-            let (start, end) = (kept.start.to_be_bytes(), kept.end.to_be_bytes());
+            let start = kept.start.to_be_bytes();
+            let end = kept.end.to_be_bytes();
             let span = Range { start: &start, end: Some(&end), reverse: false };
             self.engine.scan(Family::Rows, span, &mut |key, value| {
                 if key != next.to_be_bytes() {

@@ -70,7 +70,8 @@ impl Database {
     pub(crate) fn write<'a>(&self, batches: impl Iterator<Item = &'a Batch> + Clone, how: &rocksdb::WriteOptions) -> Result<(), Error> {
         // RocksDB adds a tag and two lengths to each change.
         let mut all = WriteBatch::with_capacity_bytes(batches.clone().map(|batch| batch.size() + 8 * batch.len() + 16).sum());
-        let (meta, rows) = (self.family(Family::Meta)?, self.family(Family::Rows)?);
+        let meta = self.family(Family::Meta)?;
+        let rows = self.family(Family::Rows)?;
         let pick = |family| if family == Family::Meta { meta } else { rows };
         for change in batches.flat_map(Batch::changes) {
             match change {

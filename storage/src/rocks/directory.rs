@@ -108,7 +108,8 @@ impl Disk for RocksDisk {
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<(), Error> {
-        let (from, to) = (self.path(from), self.path(to));
+        let from = self.path(from);
+        let to = self.path(to);
         to.parent().map_or(Ok(()), files::make_directory)?;
         fs::rename(&from, &to).map_err(files::failed("renaming", &from))?;
         from.parent().map_or(Ok(()), files::sync_directory)?;

@@ -105,7 +105,8 @@ pub(crate) fn entries(path: &Path) -> Result<Vec<FileEntry>, Error> {
 fn checksum(path: &Path) -> Result<(u64, u32), Error> {
     let mut file = File::open(path).map_err(failed("reading", path))?;
     let mut buffer = vec![0; 256 << 10];
-    let (mut length, mut crc) = (0_u64, 0);
+    let mut length = 0_u64;
+    let mut crc = 0;
     loop {
         let count = file.read(&mut buffer).map_err(failed("reading", path))?;
         let Some(chunk) = buffer.get(..count).filter(|chunk| !chunk.is_empty()) else {

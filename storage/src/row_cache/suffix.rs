@@ -44,7 +44,9 @@ impl Suffix {
     /// Reads the last rows that begin with `prefix`.
     pub(super) fn load(engine: &dyn Engine, prefix: &[u8]) -> Result<Self, Error> {
         let KeyRange { start, end, .. } = KeyRange::prefix(prefix);
-        let (mut rows, mut bytes, limit) = (VecDeque::new(), 0, engine.cached_table_bytes());
+        let mut rows = VecDeque::new();
+        let mut bytes = 0;
+        let limit = engine.cached_table_bytes();
         engine.scan(Family::Rows, Range { start: &start, end: Some(&end), reverse: true }, &mut |key, value| {
             let row = Row::new(key.to_vec(), Bytes::copy_from_slice(value));
             bytes += row.size();

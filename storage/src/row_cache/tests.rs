@@ -39,7 +39,10 @@ fn a_table_is_served_only_to_readers_that_include_its_last_commit() {
 
 #[test]
 fn the_lowest_keys_are_left_to_the_engine_after_writes_and_after_loading() {
-    let (written, loaded, stored, mut batch) = (RowCache::default(), RowCache::default(), engine(), Batch::default());
+    let written = RowCache::default();
+    let loaded = RowCache::default();
+    let stored = engine();
+    let mut batch = Batch::default();
     for key in [b"c5", b"c1", b"c3", b"c4"] {
         write(&written, 1, key, CACHED_TABLE_BYTES / 3);
         batch.put(Family::Rows, key, &vec![7; CACHED_TABLE_BYTES / 3]);

@@ -41,7 +41,8 @@ pub(crate) fn rows(stream: Vec<u8>) -> Result<Rows, Error> {
             let length = stream.try_get_u64().ok().and_then(|length| usize::try_from(length).ok()).ok_or_else(torn)?;
             if length > stream.len() { Err(torn()) } else { Ok(stream.split_to(length)) }
         };
-        let (key, value) = (part()?, part()?);
+        let key = part()?;
+        let value = part()?;
         rows.family_mut(family).insert_mut(Bytes::copy_from_slice(&key), Cell::new(&value));
     }
     Ok(rows)

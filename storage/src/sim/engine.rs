@@ -143,7 +143,8 @@ impl Engine for SimEngine {
             Ok(mut world) => world.delay(),
             Err(error) => return Pending::ready(Err(error)),
         };
-        let (this, location) = (self.clone(), location.to_owned());
+        let this = self.clone();
+        let location = location.to_owned();
         match delay {
             None => Pending::ready(this.dump(&location)),
             Some(delay) => Pending::timed(async move {

@@ -226,7 +226,8 @@ impl World {
 
     /// Returns the duration of the next job, or `None` for no delay.
     pub(crate) fn delay(&mut self) -> Option<Duration> {
-        let (low, high) = (self.faults.delay.start, self.faults.delay.end);
+        let low = self.faults.delay.start;
+        let high = self.faults.delay.end;
         (low < high).then(|| self.rng.random_range(low..high))
     }
 }

@@ -58,7 +58,8 @@ struct Acknowledged {
 /// One run between two crashes: appends, votes, applies, flushes, snapshots, purges and truncations in a random order.
 async fn live(store: &Store, rng: &mut ChaCha8Rng, told: &mut Acknowledged, keep_from: &mut u64) {
     for _ in 0..rng.random_range(5..60) {
-        let (log, state) = (&store.log, &store.state);
+        let log = &store.log;
+        let state = &store.state;
         let applied = state.applied().map_or(0, |mark| mark.index);
         match rng.random_range(0..100) {
             0..40 => {
@@ -183,7 +184,8 @@ async fn interrupted_install_is_atomic() {
     }
     let snapshot = source.snapshots.build().await.unwrap();
     let wanted = source.state.view().unwrap().digest(&[]).unwrap();
-    let (mut before, mut after) = (0, 0);
+    let mut before = 0;
+    let mut after = 0;
     for seed in 0..200 {
         let disk = SimDisk::new(seed);
         let store = create(disk.attach()).await;

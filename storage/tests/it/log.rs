@@ -237,7 +237,9 @@ async fn follow(acts: Vec<Act>) {
     let disk = SimDisk::new(1);
     let mut log = create(disk.attach()).await.log;
     let mut list: Vec<(u64, Bytes)> = Vec::new();
-    let (mut purged, mut next, mut turn) = (None, 1_u64, 0);
+    let mut purged = None;
+    let mut next = 1_u64;
+    let mut turn = 0;
     for act in acts {
         turn += 1;
         match act {

@@ -109,8 +109,10 @@ async fn a_checksum_mismatch_is_reported_and_refuses_the_next_start() {
 
 #[tokio::test]
 async fn a_snapshot_of_a_damaged_state_is_refused_by_its_receiver() {
-    let (from, to) = (rotten().await, Real::new());
-    let (sender, receiver) = (open(from.disk()), create(to.disk()).await);
+    let from = rotten().await;
+    let to = Real::new();
+    let sender = open(from.disk());
+    let receiver = create(to.disk()).await;
     let snapshot = sender.snapshots.build().await.unwrap();
     let mut incoming = receiver.snapshots.receive(snapshot.listing().clone()).unwrap();
     while let Some((file, offset)) = incoming.next().map(|(file, offset)| (file.to_owned(), offset)) {

@@ -12,7 +12,8 @@ const PREFIXES: [&[u8]; 8] = [b"c", b"d", b"e", b"x", b"x\x07", b"x\x08", b"x\x0
 const SIZES: [usize; 4] = [0, 9, 60_000, 300_000];
 
 fn key(rng: &mut ChaCha8Rng) -> Vec<u8> {
-    let (prefix, length) = (PREFIXES[rng.random_range(0..PREFIXES.len())], rng.random_range(0..3));
+    let prefix = PREFIXES[rng.random_range(0..PREFIXES.len())];
+    let length = rng.random_range(0..3);
     prefix.iter().copied().chain((0..length).map(|_| [0, 1, 2, 255][rng.random_range(0..4)])).collect()
 }
 
@@ -24,7 +25,8 @@ fn read(view: &dyn View, mut rng: ChaCha8Rng) -> Vec<(Vec<u8>, usize, Option<u8>
         if found.len() % 7 == 0 { Visit::Stop } else { Visit::Continue }
     };
     for _ in 0..10 {
-        let (keys, reverse) = ([key(&mut rng), key(&mut rng)], rng.random());
+        let keys = [key(&mut rng), key(&mut rng)];
+        let reverse = rng.random();
         let values = view.get_many(&keys).unwrap().into_iter().chain([view.get(&keys[0]).unwrap()]);
         for (key, value) in keys.iter().cycle().zip(values) {
             note(key, value.as_deref().unwrap_or(b"absent"));
@@ -40,14 +42,16 @@ fn read(view: &dyn View, mut rng: ChaCha8Rng) -> Vec<(Vec<u8>, usize, Option<u8>
 async fn every_read_equals_that_of_the_model() {
     on_both(async |disk| {
         drop(create(disk()).await);
-        let (mut rng, mut model) = (ChaCha8Rng::seed_from_u64(1), MemoryTables::default());
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let mut model = MemoryTables::default();
         for restart in 0..12_u8 {
             let store = open(disk());
             let mut views = vec![(store.state.view().unwrap(), model.clone())];
             for index in restart * 20 + 1..=restart * 20 + 20 {
                 let mut transaction = store.state.begin();
                 for _ in 0..rng.random_range(0..6) {
-                    let (key, size) = (key(&mut rng), rng.random_bool(0.6).then(|| SIZES[rng.random_range(0..31) / 10]));
+                    let key = key(&mut rng);
+                    let size = rng.random_bool(0.6).then(|| SIZES[rng.random_range(0..31) / 10]);
                     for tables in [&mut transaction as &mut dyn Tables, &mut model] {
                         match size {
                             Some(size) => tables.put(key.clone(), vec![index; size]),

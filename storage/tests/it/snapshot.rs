@@ -22,9 +22,11 @@ async fn carry(from: &Store, snapshot: &Snapshot, to: &Store) -> Received {
 
 /// Two stores on disks of the same kind, twice: simulated and real.
 async fn on_pairs<F: Future<Output = ()>>(test: impl Fn(Box<dyn Fn() -> Arc<dyn Disk>>, Box<dyn Fn() -> Arc<dyn Disk>>) -> F) {
-    let (one, two) = (SimDisk::new(1), SimDisk::new(2));
+    let one = SimDisk::new(1);
+    let two = SimDisk::new(2);
     test(Box::new(move || one.attach()), Box::new(move || two.attach())).await;
-    let (one, two) = (Real::new(), Real::new());
+    let one = Real::new();
+    let two = Real::new();
     test(Box::new(move || one.disk()), Box::new(move || two.disk())).await;
 }
 

@@ -245,8 +245,10 @@ proptest! {
 
 /// Drives the state beside tables in memory and compares what both show.
 fn follow(state: &storage::State, steps: &[Step], bounds: &[(Vec<u8>, Vec<u8>, bool)], stop: usize) {
-    let (mut committed, mut index) = (MemoryTables::default(), 0);
-    let (mut tables, mut transaction) = (committed.clone(), state.begin());
+    let mut committed = MemoryTables::default();
+    let mut index = 0;
+    let mut tables = committed.clone();
+    let mut transaction = state.begin();
     let mut views = Vec::new();
     for step in steps {
         match step {

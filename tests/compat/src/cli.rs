@@ -38,7 +38,8 @@ fn stdout(binary: &Path, arguments: &[&str]) -> Result<String> {
 
 /// Every command, and every command with each of its flags. A flag that takes a value ends in `=`.
 pub(crate) fn flags(binary: &Path) -> Result<Lines> {
-    let (mut lines, mut pending) = (Lines::new(), vec![String::from("jeroboam")]);
+    let mut lines = Lines::new();
+    let mut pending = vec![String::from("jeroboam")];
     while let Some(command) = pending.pop() {
         let help = stdout(binary, &command.split(' ').skip(1).chain(["-h"]).collect::<Vec<_>>())?;
         let subcommands = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());

@@ -144,7 +144,8 @@ impl Group {
 
     /// Packs the data directories, the cloud and the encryption key. RocksDB's text logs and the control socket are no data.
     pub(crate) async fn archive(&self, to: &Path) -> Result<()> {
-        let (to, from) = (to.display().to_string(), self.path(""));
+        let to = to.display().to_string();
+        let from = self.path("");
         let options = ["-czf", &to, "-C", &from, "--sort=name", "--owner=0", "--group=0", "--exclude=LOG*", "--exclude=control.sock"];
         run(
             Path::new("tar"),
@@ -174,7 +175,8 @@ fn host(subnet: u32, member: usize) -> String {
 /// Sends a request that must succeed, and returns its JSON body or null.
 pub(crate) async fn json(request: RequestBuilder) -> Result<Value> {
     let response = request.send().await?;
-    let (status, url) = (response.status(), response.url().clone());
+    let status = response.status();
+    let url = response.url().clone();
     let body = response.text().await?;
     ensure!(status.is_success(), "{url} returned {status}: {body}");
     if body.is_empty() { Ok(Value::Null) } else { serde_json::from_str(&body).with_context(|| format!("{url} returned no JSON")) }

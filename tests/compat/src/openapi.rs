@@ -64,7 +64,8 @@ impl<'a> Flattener<'a> {
         let types = items(&schema["type"]).chain([&schema["type"]]).filter_map(Value::as_str);
         self.lines.extend(types.filter(|name| *name != "null").map(|name| format!("{path}: {name}")));
         for (name, property) in entries(&schema["properties"]) {
-            let (path, before) = (format!("{path}.{name}"), self.lines.len());
+            let path = format!("{path}.{name}");
+            let before = self.lines.len();
             self.schema(&path, property, depth + 1);
             if self.lines.len() == before && resolve(self.document, property)["type"].is_null() {
                 self.lines.insert(format!("{path}: any"));

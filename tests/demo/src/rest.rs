@@ -53,7 +53,8 @@ impl Rest {
             request = request.json(body);
         }
         let response = request.header("accept", "application/json").send().await.map_err(|error| failed(&error))?;
-        let (status, text) = (response.status().as_u16(), response.text().await.map_err(|error| failed(&error))?);
+        let status = response.status().as_u16();
+        let text = response.text().await.map_err(|error| failed(&error))?;
         Ok(Answer { status, body: serde_json::from_str(&text).unwrap_or(Value::String(text)) })
     }
 

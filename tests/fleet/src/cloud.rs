@@ -62,7 +62,8 @@ impl Cloud {
         let hosts = runtime.block_on(async { VirtualHosts::start(api_port) })?;
         let booter = Arc::new(Booter::new(members, Apis::new(Arc::clone(&polls), hosts, heartbeat))?);
         let state = Arc::new(State { projects: Mutex::default(), calls: AtomicU64::new(0), began: Instant::now(), booter });
-        let (served, steps) = (Arc::clone(&state), Arc::clone(&polls));
+        let served = Arc::clone(&state);
+        let steps = Arc::clone(&polls);
         let serve = move |head: Parts, body: Bytes| {
             steps.record_step(|name| head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default());
             std::future::ready(served.respond(head, &body).ok_or(Lost))
@@ -106,7 +107,8 @@ impl State {
             }
         };
         let mut response = {
-            let (request, mut projects) = (CloudRequest::read(&head, body)?, lock(&self.projects));
+            let request = CloudRequest::read(&head, body)?;
+            let mut projects = lock(&self.projects);
             let number = u32::try_from(projects.len()).ok()?;
             let cloud = projects.entry(project.clone()).or_insert_with(|| new_project(&project, number));
             cloud.pass(Pace { now: u64::try_from(self.began.elapsed().as_nanos()).ok()?, ..Pace::default() });
@@ -114,7 +116,8 @@ impl State {
         };
         response.token = response.token.map(|token| format!("{project}/{token}"));
         if head.method == Method::POST && head.uri.path().ends_with("/servers") && response.status == 202 {
-            let (state, server) = (Arc::clone(self), serde_json::from_slice::<Value>(body).ok()?);
+            let state = Arc::clone(self);
+            let server = serde_json::from_slice::<Value>(body).ok()?;
             tokio::spawn(async move {
                 if let Err(error) = state.booter.boot(&server["server"], |cluster| state.floating_ip(&project, cluster)).await {
                     eprintln!("bench: the server {} failed to boot: {error}", server["server"]["name"]);

@@ -46,7 +46,8 @@ impl Engine {
             socket.bind(([127, 0, 0, 1], 0).into())?;
             socket.listen(4096)
         })?;
-        let (address, polls) = (listener.local_addr()?, Arc::<Polls>::default());
+        let address = listener.local_addr()?;
+        let polls = Arc::<Polls>::default();
         let shared = Arc::new(Mutex::new(State { networks: HashMap::new(), polls: Arc::clone(&polls) }));
         runtime.spawn(async move {
             loop {

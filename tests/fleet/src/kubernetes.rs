@@ -70,8 +70,11 @@ impl Apis {
 
     /// Starts the API of a cluster without nodes.
     pub(crate) fn start(&self, cluster: &str, address: Ipv4Addr, tls: &Tls, etcd: Etcd) -> Result<()> {
-        let (api, etcd) = (Arc::new(Mutex::new(Api::new())), Arc::new(etcd));
-        let (served, polls, heartbeat) = (Arc::clone(&api), Arc::clone(&self.polls), self.heartbeat);
+        let api = Arc::new(Mutex::new(Api::new()));
+        let etcd = Arc::new(etcd);
+        let served = Arc::clone(&api);
+        let polls = Arc::clone(&self.polls);
+        let heartbeat = self.heartbeat;
         let serve = move |head: Parts, body: Bytes| {
             if head.uri.path().ends_with("/portforward") {
                 return future::ready(etcd.forward_port(head).ok_or(Lost));
@@ -95,7 +98,8 @@ impl Apis {
 }
 
 fn respond(shared: &Arc<Mutex<Api>>, head: &Parts, body: &[u8], heartbeat: Duration) -> Option<Response<Body>> {
-    let (target, mut api) = (head.uri.path_and_query()?.as_str(), lock(shared));
+    let target = head.uri.path_and_query()?.as_str();
+    let mut api = lock(shared);
     let (status, body) = match api.responses.get(target).filter(|_| head.method.is_safe()) {
         Some(cached) => cached.clone(),
         None => {
@@ -158,7 +162,8 @@ impl Api {
     fn heartbeat(&mut self) -> Option<(Bytes, u32)> {
         if self.heartbeat.is_none() {
             let mut nodes = self.kubernetes.list(NODES);
-            let (count, mut node) = (u32::try_from(nodes.len()).ok()?, nodes.pop()?);
+            let count = u32::try_from(nodes.len()).ok()?;
+            let mut node = nodes.pop()?;
             complete(&mut node, &NODE);
             // The watch resumes from this version.
             node["metadata"]["resourceVersion"] = self.kubernetes.version().to_string().into();
@@ -188,7 +193,8 @@ mod tests {
 
     #[test]
     fn a_list_has_all_nodes_at_full_size_and_shows_each_change() {
-        let (api, target) = (Arc::new(Mutex::new(Api::new())), format!("{NODES}?limit=500"));
+        let api = Arc::new(Mutex::new(Api::new()));
+        let target = format!("{NODES}?limit=500");
         let listed = || {
             let (head, ()) = http::Request::get(&target).body(()).unwrap().into_parts();
             respond(&api, &head, &[], Duration::MAX).unwrap();

@@ -78,7 +78,8 @@ impl Polls {
     /// Starts counting anew.
     pub fn begin_window(&self) {
         let mut state = lock(&self.0);
-        (state.polls, state.moves) = (0, 0);
+        state.polls = 0;
+        state.moves = 0;
         state.first_steps.clear();
         state.polled.values_mut().for_each(|polled| polled.longest_gap = Duration::ZERO);
     }
@@ -113,7 +114,8 @@ mod tests {
 
     #[test]
     fn a_cluster_is_late_after_a_long_gap_and_while_it_waits() {
-        let (mut state, start) = (State::default(), Instant::now());
+        let mut state = State::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         for (cluster, member, second) in [("punctual", 1, 0), ("gap", 1, 0), ("forgotten", 1, 0), ("punctual", 1, 2), ("gap", 2, 3)] {
             state.poll(cluster, member, at(second));

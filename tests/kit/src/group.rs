@@ -119,7 +119,8 @@ impl Builder {
         member.address = settings.remove("api.listen").unwrap_or(member.address);
         member.peer = settings.remove("peer.listen").unwrap_or(member.peer);
         if settings.remove("peer.insecure").is_none_or(|insecure| insecure != "true") {
-            let (cli, pki) = (Cli::new(&self.binary).with("--config", config), self.directory.join("pki"));
+            let cli = Cli::new(&self.binary).with("--config", config);
+            let pki = self.directory.join("pki");
             if !pki.exists() {
                 cli.create_ca(&pki, LIMIT).await?;
             }
@@ -202,9 +203,10 @@ impl Group {
 
     /// Waits until a member is ready. Fails at once if its process exits.
     pub async fn ready(&mut self, number: usize) -> Result<(), Error> {
-        let (client, member) = (self.client.clone(), self.member_mut(number)?);
-        let (address, what) =
-            (member.address.clone(), format!("member {number} to be ready; its log is {}", member.program.log().display()));
+        let client = self.client.clone();
+        let member = self.member_mut(number)?;
+        let address = member.address.clone();
+        let what = format!("member {number} to be ready; its log is {}", member.program.log().display());
         member.until(&what, Wait::every_ms(25, LIMIT), async || responds(&client, &address, "/readyz").await).await
     }
 

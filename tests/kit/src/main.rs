@@ -143,7 +143,8 @@ async fn boot_stacks(backend: &Backend) -> Result<(), Error> {
 
 async fn serve() -> std::io::Result<()> {
     let mut terminated = signal(SignalKind::terminate())?;
-    let (mut kit, mut lines) = (Kit::default(), BufReader::new(stdin()).lines());
+    let mut kit = Kit::default();
+    let mut lines = BufReader::new(stdin()).lines();
     let requests = async {
         while let Some(line) = lines.next_line().await? {
             println!("{}", kit.serve(&line).await.unwrap_or_else(|error| json!({"error": error.to_string()})));

@@ -48,7 +48,8 @@ pub struct Member {
 impl Member {
     /// Describes a member with free ports on loopback.
     pub fn new(name: &str, binary: &Path, data: PathBuf, log: PathBuf) -> Result<Self, Error> {
-        let (address, peer) = (format!("127.0.0.1:{}", free_port()?), format!("127.0.0.1:{}", free_port()?));
+        let address = format!("127.0.0.1:{}", free_port()?);
+        let peer = format!("127.0.0.1:{}", free_port()?);
         let program = Program::new(name, binary, Vec::new(), log);
         Ok(Self { program, address, peer, data, tls: None, settings: Settings::new(), config: Config::Flags })
     }
@@ -135,7 +136,8 @@ impl Cli {
 
     /// Issues a member's certificate and returns its directory. `group` overrides the CA's Raft group ID.
     pub async fn certify(&self, pki: &Path, number: u64, group: Option<&str>, limit: Duration) -> Result<PathBuf, Error> {
-        let (number, pki) = (number.to_string(), pki.display().to_string());
+        let number = number.to_string();
+        let pki = pki.display().to_string();
         let mut arguments = vec!["pki", "member", &number, "--dir", &pki];
         arguments.extend(group.into_iter().flat_map(|group| ["--cluster", group]));
         Ok(self.run(&arguments, limit).await?.trim().into())

@@ -94,7 +94,8 @@ fn stuck(design: &Design, graph: &Graph) -> Option<Vec<(Event, State)>> {
     while std::mem::take(&mut changed) {
         for &(here, there) in graph.edges.iter().rev() {
             if !can[here as usize] && can[there as usize] {
-                (can[here as usize], changed) = (true, true);
+                can[here as usize] = true;
+                changed = true;
             }
         }
     }

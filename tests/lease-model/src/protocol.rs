@@ -394,7 +394,8 @@ impl State {
         }
         let mut next = Self { handovers, vacant: true, doubt: false, ..*self };
         if design.bug == Bug::ReleaseClosesStep {
-            (next.begun, next.unanswered) = (0, 0);
+            next.begun = 0;
+            next.unanswered = 0;
         }
         if design.bug == Bug::ActAfterRelease {
             return Some(next);

@@ -170,8 +170,13 @@ impl State {
             self.members = [Member::fresh(1); 2];
             self.silent = [0; 2];
             self.doubt = false;
-            (self.suspect, self.deposed, self.elections, self.disturbances, self.losses) = (false, None, 0, 0, 0);
-            (self.handovers, self.begun_age) = (0, 0);
+            self.suspect = false;
+            self.deposed = None;
+            self.elections = 0;
+            self.disturbances = 0;
+            self.losses = 0;
+            self.handovers = 0;
+            self.begun_age = 0;
         }
         self
     }

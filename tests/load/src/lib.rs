@@ -82,7 +82,9 @@ impl Load {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
             let connections = timeout(TIMEOUT, self.connect()).await??;
-            let (report, numbers, began) = (RefCell::new(Report::default()), RefCell::new(0..requests), Instant::now());
+            let report = RefCell::new(Report::default());
+            let numbers = RefCell::new(0..requests);
+            let began = Instant::now();
             try_join_all(connections.into_iter().map(|connection| self.client(connection, began, &numbers, &report))).await?;
             let mut report = Report { elapsed: began.elapsed(), ..report.into_inner() };
             report.latencies.sort_unstable();

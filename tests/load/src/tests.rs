@@ -24,14 +24,17 @@ type Reply = Response<BoxBody<Bytes, Infallible>>;
 
 /// Runs six clients. Returns the report, and each request with the port that it came from.
 fn run(call: Call, reply: fn() -> Reply) -> (Report, Vec<(u16, Request<Bytes>)>) {
-    let (runtime, seen) = (Runtime::new().unwrap(), Arc::new(Mutex::new(Vec::new())));
+    let runtime = Runtime::new().unwrap();
+    let seen = Arc::new(Mutex::new(Vec::new()));
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
-    let (endpoints, record) = (vec![listener.local_addr().unwrap().to_string()], Arc::clone(&seen));
+    let endpoints = vec![listener.local_addr().unwrap().to_string()];
+    let record = Arc::clone(&seen);
     runtime.spawn(async move {
         while let Ok((stream, from)) = listener.accept().await {
             let record = Arc::clone(&record);
             let service = service_fn(move |request: Request<Incoming>| {
-                let (record, (head, body)) = (Arc::clone(&record), request.into_parts());
+                let record = Arc::clone(&record);
+                let (head, body) = request.into_parts();
                 async move {
                     let body = body.collect().await?.to_bytes();
                     record.lock().unwrap().push((from.port(), Request::from_parts(head, body)));

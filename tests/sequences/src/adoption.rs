@@ -36,7 +36,8 @@ impl Run {
     /// Returns the stage, unless the members lack the cluster.
     async fn stage(&self) -> Result<Option<Stage>> {
         let response = self.member.send(&format!("GET {}", route()), &Value::Null, false).await?;
-        let (site, shown) = (self.site.lock(), response.json());
+        let site = self.site.lock();
+        let shown = response.json();
         if response.status == 404 {
             let is_new = site.adoption.as_ref().is_some_and(|adoption| adoption.moves == 0);
             ensure!(is_new || site.stage() == Some(Stage::Returned), "invariant 6, the members have lost the cluster");
@@ -52,7 +53,8 @@ impl Run {
         let Some(can_resume) = self.site.lock().adoption.as_ref().map(|found| found.has_credentials) else {
             return Ok("no target".to_owned());
         };
-        let (stage, is_paused) = (self.stage().await?, self.site.lock().is_controlled());
+        let stage = self.stage().await?;
+        let is_paused = self.site.lock().is_controlled();
         let parts: &[Part] = match (action, stage) {
             (Action::ControllersResume, _) if can_resume => {
                 match choice % 2 {
@@ -110,10 +112,12 @@ impl Run {
     }
 
     async fn import(&mut self) -> Result<String> {
-        let (template, is_new) = (self.member.get("/v1/clustertemplates/old").await?, self.stage().await?.is_none());
+        let template = self.member.get("/v1/clustertemplates/old").await?;
+        let is_new = self.stage().await?.is_none();
         let request = self.site.lock().adoption.as_ref().map(|adoption| adoption.cluster.import_request(text(&template["uuid"])));
         let mut request = request.unwrap_or_default();
-        (request["labels"], request["create_timeout"]) = (requests::labels(), 5.into());
+        request["labels"] = requests::labels();
+        request["create_timeout"] = 5.into();
         request["labels"]["auto_healing_after"] = "60".into();
         let response = self.request_stage(Stage::Held, "POST /v1/jeroboam/import/cluster", &request).await?;
         ensure!(response.starts_with("200"), "invariant 6, a sound cluster cannot be held: {response}");
@@ -153,7 +157,8 @@ impl Run {
         let mut response = String::new();
         for _ in 0..MAX_ATTEMPTS {
             self.await_idle().await?;
-            let (stage, site) = (self.stage().await?, self.site.clone());
+            let stage = self.stage().await?;
+            let site = self.site.clone();
             let action = match stage {
                 None => return Ok(false),
                 Some(Stage::Committed) => return Ok(true),

@@ -45,7 +45,8 @@ impl Run {
         let operation = requests::last_operation(&self.member).await?;
         // An adopted cluster starts without an operation, and a request that changes nothing opens none.
         let must_succeed = must_succeed && !(operation.is_null() && self.cluster["status"] == "CREATE_COMPLETE");
-        let (kind, reason) = (text(&operation["kind"]), text(&operation["reason"]));
+        let kind = text(&operation["kind"]);
+        let reason = text(&operation["reason"]);
         ensure!(!must_succeed || operation["state"] == "SUCCEEDED", "invariant 3, an operation failed without need: {kind}: {reason}");
         let is_bare = reason.is_empty() || (reason.starts_with("timed out") && !reason.contains(':'));
         ensure!(operation["state"] != "FAILED" || !is_bare, "invariant 3, a failure has no cause: {kind}: {reason}");
@@ -58,7 +59,8 @@ impl Run {
             if self.is_disturbed || !self.site.lock().is_paused {
                 let mut site = self.site.lock();
                 if site.api_works() && text(&self.cluster["status"]).ends_with("COMPLETE") {
-                    (site.may_pause, site.may_discard) = (false, false);
+                    site.may_pause = false;
+                    site.may_discard = false;
                 }
                 return Ok(());
             }
@@ -83,7 +85,8 @@ impl Run {
             return Ok(None);
         }
         let template = self.member.get(&format!("/v1/clustertemplates/{}", text(&self.cluster["cluster_template_id"]))).await?;
-        let (site, cluster) = (self.site.lock(), &self.cluster);
+        let site = self.site.lock();
+        let cluster = &self.cluster;
         let is_complete = text(&cluster["status"]).ends_with("COMPLETE") && !self.summary().contains("[warning.nodes");
         // Cluster API changes the workers of a cluster that it is taking back.
         let is_complete = is_complete && !site.is_returning();

@@ -74,7 +74,8 @@ fn main() -> Result<ExitCode> {
     match Command::parse() {
         Command::Draw { from, count, steps, seconds, shrink, print, adopted } => {
             let drawn = (from..).take(count).flat_map(|seed| {
-                let (own, adopts) = ((!adopted).then(|| Sequence::draw(seed, steps)), adopted || seed.is_multiple_of(SEEDS_PER_ADOPTION));
+                let own = (!adopted).then(|| Sequence::draw(seed, steps));
+                let adopts = adopted || seed.is_multiple_of(SEEDS_PER_ADOPTION);
                 let both = own.into_iter().chain(adopts.then(|| Sequence::draw_adopted(seed, steps)));
                 both.map(move |sequence| (format!("seed {seed}"), sequence))
             });
@@ -102,7 +103,8 @@ fn main() -> Result<ExitCode> {
 
 /// Runs named sequences on all cores.
 fn campaign(all: &[(String, Sequence)], limit: Duration, shrink: usize) -> Result<ExitCode> {
-    let (began, [next, failed, operations]) = (Instant::now(), [0; 3].map(AtomicUsize::new));
+    let began = Instant::now();
+    let [next, failed, operations] = [0; 3].map(AtomicUsize::new);
     let work = || {
         while let Some((name, sequence)) = (began.elapsed() < limit).then(|| all.get(next.fetch_add(1, Ordering::Relaxed))).flatten() {
             match run::execute(sequence, false) {
@@ -117,10 +119,12 @@ fn campaign(all: &[(String, Sequence)], limit: Duration, shrink: usize) -> Resul
         let threads = (0..std::thread::available_parallelism()?.get()).map(spawn).collect::<Result<Vec<_>, _>>()?;
         threads.into_iter().try_for_each(|thread| thread.join().map_err(|_| anyhow!("a sequence panicked")))
     })?;
-    let (ran, failed) = (&all[..next.into_inner().min(all.len())], failed.into_inner());
+    let ran = &all[..next.into_inner().min(all.len())];
+    let failed = failed.into_inner();
     let pairs = ran.iter().flat_map(|(_, sequence)| sequence.steps.windows(2)).map(|pair| [pair[0].action, pair[1].action]);
     let pairs = BTreeSet::from_iter(pairs.filter(|pair| pair.iter().all(|action| !action.is_of_adoption())));
-    let (possible, operations) = (Action::ordinary().len().pow(2), operations.into_inner());
+    let possible = Action::ordinary().len().pow(2);
+    let operations = operations.into_inner();
     println!("{} of {possible} ordered pairs, {operations} accepted operations, {} s", pairs.len(), began.elapsed().as_secs());
     println!("sequences: {} passed, {failed} failed", ran.len() - failed);
     Ok(ExitCode::from(u8::from(failed > 0 || ran.is_empty())))

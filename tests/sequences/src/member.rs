@@ -115,7 +115,8 @@ fn credentials(name: &str) -> Credentials {
 
 impl Installation {
     pub(crate) async fn bootstrap(site: SharedSite) -> Result<(Self, Member)> {
-        let (executor, rng) = (Executor::current()?, Arc::new(Seeded(Mutex::new(testkit::RandomSource::seeded(0)))));
+        let executor = Executor::current()?;
+        let rng = Arc::new(Seeded(Mutex::new(testkit::RandomSource::seeded(0))));
         let platform =
             Platform { rng, wall: site.lock().clock.clone(), network: Arc::new(NoPeers), raft: executor.clone(), rest: executor };
         // The store flushes each file, which costs nothing in memory.
@@ -151,7 +152,8 @@ impl Installation {
         let domain = DomainRef::Id("trustees".to_owned());
         let user = User::Name { name: "trustee-admin".to_owned(), domain: domain.clone() };
         let administrator = Credentials::Password { user, password: openstack_client::Secret::new(PASSWORD), scope: Scope::Domain(domain) };
-        let (auth_url, roles) = (AUTH_URL.to_owned(), vec!["member".to_owned()]);
+        let auth_url = AUTH_URL.to_owned();
+        let roles = vec!["member".to_owned()];
         trust::Keystone::with_transport(
             trust::Settings { auth_url, public_url: None, administrator, roles, authorities: None },
             self.site.clone(),
@@ -201,7 +203,9 @@ impl Installation {
     }
 
     async fn serve(&self, raft: raft::Member) -> Result<Member> {
-        let (handle, registry, keyring) = (raft.handle(), self.registry()?, Some(self.keyring.clone()));
+        let handle = raft.handle();
+        let registry = self.registry()?;
+        let keyring = Some(self.keyring.clone());
         let member = model::member::Member {
             number: handle.member().0,
             incarnation: handle.incarnation(),
@@ -218,13 +222,15 @@ impl Installation {
         }
         let settings =
             conductor::Settings { lease: POLL, write: TIMEOUT, looks: (POLL / 2, POLL), keyring: keyring.clone(), ..Default::default() };
-        let (conductor, mut tasks) = (Conductor::new(handle.clone(), registry, settings, self.platform.rng.clone()), JoinSet::new());
+        let conductor = Conductor::new(handle.clone(), registry, settings, self.platform.rng.clone());
+        let mut tasks = JoinSet::new();
         handle.serve(conductor.answers());
         tasks.spawn(conductor.run(CancellationToken::new()));
 
         let lookups =
             Lookups::new(Session::new(AUTH_URL, credentials("admin"), Arc::new(self.site.clone())), api::LookupSettings::default());
-        let (catalog, lookups) = (drivers::CATALOG, Some(Arc::new(lookups)));
+        let catalog = drivers::CATALOG;
+        let lookups = Some(Arc::new(lookups));
         let settings = api::Settings { catalog, keyring, lookups, snapshots: true, trusts: true, ..Default::default() };
         let token =
             |name, role| format!("[[token]]\ntoken = '{name}'\nproject_id = '{name}'\nuser_id = '{name}'\nroles = ['{role}', 'reader']\n");

@@ -28,7 +28,9 @@ fn named_node(message: &str, choice: usize) -> Option<&str> {
 impl Run {
     pub(crate) async fn recover(&mut self) -> Result<()> {
         self.site.lock().end_faults();
-        let (mut refusal, mut refusals, mut tried) = (String::new(), 0, Vec::new());
+        let mut refusal = String::new();
+        let mut refusals = 0;
+        let mut tried = Vec::new();
         for round in 0..MAX_REMEDIES {
             self.await_idle().await?;
             self.check_status(Action::EndFaults).await?;
@@ -39,7 +41,8 @@ impl Run {
             if self.is_well() {
                 return Ok(());
             }
-            let (summary, remedy) = (self.summary(), self.remedy(&refusal, refusals, round).await?);
+            let summary = self.summary();
+            let remedy = self.remedy(&refusal, refusals, round).await?;
             self.site.lock().log(format_args!("REMEDY for {summary}"));
             let Some((action, request)) = remedy else {
                 // The owner's own repairs back off for up to an hour.
@@ -64,9 +67,11 @@ impl Run {
 
     /// Selects a request from the health, the status and the last `refusal`. Returns `None` if the owner should manage by itself.
     async fn remedy(&self, refusal: &str, refusals: usize, round: usize) -> Result<Option<(Action, Request)>> {
-        let (summary, operation) = (self.summary(), requests::last_operation(&self.member).await?);
+        let summary = self.summary();
+        let operation = requests::last_operation(&self.member).await?;
         let health = summary.split_once("HEALTHY").map_or("", |(_, parts)| parts).split("[warning").next().unwrap_or_default();
-        let (reason, kind) = (text(&self.cluster["status_reason"]), text(&operation["kind"]));
+        let reason = text(&self.cluster["status_reason"]);
+        let kind = text(&operation["kind"]);
         let says = |words: &str| [health, refusal].iter().any(|message| message.contains(words));
         let (has_quorum, has_data, api_works) = {
             let site = self.site.lock();
@@ -143,7 +148,8 @@ impl Run {
     pub(crate) async fn delete(&mut self) -> Result<()> {
         {
             let mut site = self.site.lock();
-            (site.may_pause, site.may_discard) = (true, true);
+            site.may_pause = true;
+            site.may_discard = true;
         }
         self.member.send(&format!("DELETE {CLUSTER}"), &Value::Null, false).await?;
         self.await_idle().await?;

@@ -38,10 +38,13 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
         Shape::One | Shape::OneBalanced => (cluster["master_count"], cluster["docker_volume_size"]) = (1.into(), 5.into()),
         Shape::Three | Shape::Adopted | Shape::AdoptedOne => {}
         Shape::Keepalived | Shape::Provider => {
-            (cluster["labels"]["master_lb_type"], cluster["labels"]["dual_stack"]) = ("keepalived".into(), "true".into());
+            cluster["labels"]["master_lb_type"] = "keepalived".into();
+            cluster["labels"]["dual_stack"] = "true".into();
             if shape == Shape::Provider {
-                (cluster["fixed_network"], cluster["fixed_subnet"]) = ("campus".into(), "lab".into());
-                (cluster["labels"]["port_security"], cluster["labels"]["api_server_fixed_ip"]) = ("false".into(), "10.0.200.9".into());
+                cluster["fixed_network"] = "campus".into();
+                cluster["fixed_subnet"] = "lab".into();
+                cluster["labels"]["port_security"] = "false".into();
+                cluster["labels"]["api_server_fixed_ip"] = "10.0.200.9".into();
             }
         }
         Shape::Zoned => {

@@ -109,7 +109,8 @@ impl Run {
 
     pub(crate) async fn take(&mut self, step: &Step) -> Result<()> {
         self.site.lock().log(format_args!("STEP {step}"));
-        let (must_succeed, accepted) = (self.must_succeed(step.action), self.accepted);
+        let must_succeed = self.must_succeed(step.action);
+        let accepted = self.accepted;
         let response = self.act(step.action, step.choice).await?;
         if let Some(seconds) = step.interrupt_s {
             self.wait(Duration::from_secs(seconds)).await?;
@@ -144,7 +145,8 @@ impl Run {
                 }
                 self.installation.restart(&mut self.member, Some(&self.backup.0)).await?;
                 self.permit(self.backup.1);
-                (self.is_disturbed, self.has_failed) = (true, true);
+                self.is_disturbed = true;
+                self.has_failed = true;
             }
             Action::RestartMember => self.restart_member().await?,
             Action::RecoverMember => self.installation.recover(&mut self.member).await?,
@@ -198,8 +200,9 @@ impl Run {
 
     fn permit(&mut self, permissions: (bool, bool)) {
         let mut site = self.site.lock();
-        (site.may_pause, site.may_discard, self.permissions) =
-            (site.may_pause || permissions.0, site.may_discard || permissions.1, permissions);
+        site.may_pause = site.may_pause || permissions.0;
+        site.may_discard = site.may_discard || permissions.1;
+        self.permissions = permissions;
     }
 
     pub(crate) async fn send(&mut self, action: Action, (line, body): &Request) -> Result<String> {
@@ -212,7 +215,8 @@ impl Run {
         if response.status < 300 && action.starts_operation() {
             self.has_failed |= !text(&self.cluster["status"]).ends_with("COMPLETE");
             self.permit(if action == Action::Retry { self.permissions } else { (pauses, restores) });
-            (self.accepted, self.is_disturbed) = (self.accepted + 1, self.is_disturbed && self.site.lock().is_paused);
+            self.accepted = self.accepted + 1;
+            self.is_disturbed = self.is_disturbed && self.site.lock().is_paused;
         }
         if action == Action::Pause {
             self.wait(POLL).await?;

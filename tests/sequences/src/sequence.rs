@@ -173,7 +173,8 @@ impl Sequence {
     ///
     /// Independent steps rarely leave an operation half done, so two in three sequences open with that, and a further request.
     pub(crate) fn draw(seed: usize, length: usize) -> Self {
-        let (mut random, all) = (RandomSource::seeded(seed as u64), Action::ordinary());
+        let mut random = RandomSource::seeded(seed as u64);
+        let all = Action::ordinary();
         let mut below = |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap_or_default() % end.max(1);
         // Faults pile up, and would otherwise leave few operations that get far.
         let frequent = [Action::EndFaults, Action::Cancel, Action::RestoreMembers, Action::Resync, Action::Upgrade];
@@ -185,7 +186,8 @@ impl Sequence {
             let candidates = Vec::from_iter(weighted.iter().filter(|action| range.contains(action)));
             *candidates[below(candidates.len())]
         };
-        let (first, second) = (among(Action::ReplaceMaster..=Action::RestoreSnapshot), among(Action::ReplaceMaster..=Action::Retry));
+        let first = among(Action::ReplaceMaster..=Action::RestoreSnapshot);
+        let second = among(Action::ReplaceMaster..=Action::Retry);
         let opening: &[Action] = match kind {
             0 => &[],
             1 => &[first, Action::Cancel, second],
@@ -195,8 +197,10 @@ impl Sequence {
         start.copy_from_slice(opening);
         for (half, pair) in rest.chunks_mut(rest.len().div_ceil(2).max(1)).filter(|half| half.len() > 1).zip(2 * seed..) {
             // The factor is a prime, and spreads the pairs of a short run over all actions.
-            let (at, pair) = (below(half.len() - 1), pair.wrapping_mul(1009));
-            (half[at], half[at + 1]) = (all[pair / all.len() % all.len()], all[pair % all.len()]);
+            let at = below(half.len() - 1);
+            let pair = pair.wrapping_mul(1009);
+            half[at] = all[pair / all.len() % all.len()];
+            half[at + 1] = all[pair % all.len()];
         }
         let step = |(at, action): (usize, &Action)| {
             let next_needs_operation = matches!(actions.get(at + 1), Some(Action::Cancel | Action::Pause | Action::ResetStatus));
@@ -216,7 +220,8 @@ impl Sequence {
         let mut random = RandomSource::seeded(!(seed as u64));
         let mut below = |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap_or_default() % end;
         let mut last = Self::draw(seed, length).steps;
-        let (mut ordinary, mut steps) = (last.split_off(length / 2), Vec::new());
+        let mut ordinary = last.split_off(length / 2);
+        let mut steps = Vec::new();
         let managed = [Grow, Grow, Grow, Shrink, ReplaceWorker, ControllersResume, ControllersResume, RestartMember, RestoreMembers, Hold];
         let course: &[Action] = if below(3) == 0 { &[Manage, GoBack, Manage, Commit] } else { &[Manage, Commit] };
         let step = |action, choice, interrupt_s| Step { action, choice, interrupt_s, expected: None };
@@ -285,7 +290,9 @@ impl FromStr for Sequence {
     fn from_str(text: &str) -> Result<Self> {
         let (shape, steps) = text.split_once(':').context("expected SHAPE: STEP; STEP")?;
         let step = |mut text: &str| {
-            let (expected, interrupt_s, choice) = (suffix(&mut text, '=')?, suffix(&mut text, '+')?, suffix(&mut text, '/')?);
+            let expected = suffix(&mut text, '=')?;
+            let interrupt_s = suffix(&mut text, '+')?;
+            let choice = suffix(&mut text, '/')?;
             Ok(Step { action: Action::from_str(text, false).map_err(Error::msg)?, choice: choice.unwrap_or(0), interrupt_s, expected })
         };
         let steps = steps.split(';').map(str::trim).filter(|step| !step.is_empty()).map(step).collect::<Result<_>>()?;

@@ -93,7 +93,8 @@ fn many(scenario: &str, first: u64, end: u64) -> ExitCode {
         }
     });
     let failures = failures.into_inner().unwrap_or_else(PoisonError::into_inner);
-    let (failed, all) = (failures.len() as u64, end.saturating_sub(first));
+    let failed = failures.len() as u64;
+    let all = end.saturating_sub(first);
     for failure in &failures {
         println!("{failure}");
     }

@@ -161,7 +161,8 @@ impl Cloud {
         let ticket = {
             let mut world = self.world();
             world.next += 1;
-            let (ticket, due_ms) = (world.next, world.now_ms + delay);
+            let ticket = world.next;
+            let due_ms = world.now_ms + delay;
             world.flights.push(Flight { due_ms, ticket, mark: *mark, change });
             ticket
         };
@@ -323,7 +324,8 @@ impl Engine for Cloud {
 
     async fn converge(&self, mark: &Mark, container: &DesiredContainer, rollout: Rollout) -> Result<Converging, Error> {
         self.think().await;
-        let (id, found) = (container.id, self.world().containers.get(&container.id).cloned());
+        let id = container.id;
+        let found = self.world().containers.get(&container.id).cloned();
         let change = match found {
             None => Change::Create(Box::new(container.clone())),
             Some(found) if found.version != container.spec.version && !rollout.only_heals => Change::Retire(id, found.number),

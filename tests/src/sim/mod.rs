@@ -142,7 +142,8 @@ fn people(sim: &mut Sim<'_>, shared: &ClientShared, seed: u64) -> u64 {
     let registers: Arc<std::sync::Mutex<Vec<String>>> = Arc::default();
     let clients = 5;
     for number in 0..clients {
-        let (shared, registers) = (shared.clone(), Arc::clone(&registers));
+        let shared = shared.clone();
+        let registers = Arc::clone(&registers);
         sim.client(format!("c{number}"), async move {
             let mut client = Client::new(shared.clone(), seed.wrapping_mul(131).wrapping_add(number));
             if number == 0 {

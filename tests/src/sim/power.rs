@@ -55,7 +55,8 @@ pub fn run(seed: u64) -> Result<Summary, String> {
         .build();
     for position in 0..3 {
         let name = world.members[position].name.clone();
-        let (world, acknowledged) = (world.clone(), Arc::clone(&acknowledged));
+        let world = world.clone();
+        let acknowledged = Arc::clone(&acknowledged);
         sim.host(name, move || {
             let acknowledged = Arc::clone(&acknowledged);
             member::live(world.clone(), position, move |world, handle| work(world, handle, position, acknowledged))

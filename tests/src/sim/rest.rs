@@ -148,9 +148,11 @@ fn outside(world: &World) -> Result<Vec<String>, String> {
     let view = view(&handle)?;
     let fault = |fault: model::Fault| fault.to_string();
     let clusters: BTreeSet<_> = record::all::<Cluster>(&*view).map_err(fault)?.into_iter().map(|cluster| cluster.id).collect();
-    let (mut containers, mut wrong) = (BTreeSet::new(), Vec::new());
+    let mut containers = BTreeSet::new();
+    let mut wrong = Vec::new();
     for container in record::all::<Container>(&*view).map_err(fault)? {
-        let (id, found) = (container.id, world.cloud.version(container.id));
+        let id = container.id;
+        let found = world.cloud.version(container.id);
         if found.map_or(container.may_heal(u64::MAX), |version| container.rollout.is_none() && version != container.spec.version) {
             wrong.push(format!("container {id} has the version {found:?} instead of {}", container.spec.version));
         }

@@ -80,10 +80,12 @@ fn kubectl() -> Command {
 
 /// Installs a provider's definitions and webhooks, and returns its manager with the arguments of its Deployment.
 fn manager(provider: &str, port: u16) -> Result<Command> {
-    let (program, components) = (provided(&format!("{provider}-manager"))?, provided(&format!("{provider}-components.yaml"))?);
+    let program = provided(&format!("{provider}-manager"))?;
+    let components = provided(&format!("{provider}-components.yaml"))?;
     let text = kubectl().args(["patch", "--local", "-f", &components, "--type=merge", "-p", "{}", "-o", "json"]).read()?;
     let objects: Vec<Value> = serde_json::Deserializer::from_str(&text).into_iter().collect::<Result<_, _>>()?;
-    let (pki, certificates) = (format!("{}/pki", state()), format!("{}/webhooks", state()));
+    let pki = format!("{}/pki", state());
+    let certificates = format!("{}/webhooks", state());
     let ca = cmd!("base64 -w0 {pki}/ca.crt").read()?;
     let kinds = ["CustomResourceDefinition", "MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"];
     let mut items = Vec::from_iter(objects.iter().filter(|object| kinds.iter().any(|kind| object["kind"] == *kind)).cloned());

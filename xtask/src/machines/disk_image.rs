@@ -31,8 +31,8 @@ fn containerd() -> Result<String> {
 pub(super) fn build_preloaded() -> Result<()> {
     let recipe = files::list("deploy/node-image").into_iter().filter(|path| path.ends_with(".sh") || path.ends_with(".txt"));
     let sources = recipe.chain([cache("machines/images/kubernetes.recipe"), file!().to_owned()]);
-    let (directory, recipe) =
-        (cache("machines/images/kubernetes-disk"), cmd!("sha256sum").input(cmd!("cat").args(sources).read()?).read()?);
+    let directory = cache("machines/images/kubernetes-disk");
+    let recipe = cmd!("sha256sum").input(cmd!("cat").args(sources).read()?).read()?;
     let fill = || {
         let raw = format!("{directory}/disk.raw");
         files::create_directory(&directory)?;

@@ -30,7 +30,8 @@ pub(super) fn build_all() -> Result<()> {
     let code = ["images", "preload", "programs"].map(|name| format!("xtask/src/machines/{name}.rs"));
     let recipe = cmd!("sha256sum").input(cmd!("cat").args(sources.chain(named).chain(code)).read()?).read()?;
     for (name, base) in IMAGES {
-        let (root, marker) = (cache(&format!("machines/images/{name}")), cache(&format!("machines/images/{name}.recipe")));
+        let root = cache(&format!("machines/images/{name}"));
+        let marker = cache(&format!("machines/images/{name}.recipe"));
         if files::read(&marker).is_ok_and(|recorded| recorded == recipe) {
             continue;
         }
@@ -108,7 +109,8 @@ fn host_programs(root: &str) -> Result<()> {
     for path in ["bin/kubeadm", "lib/test-cloud/kubeadm", "lib/systemd/system/kubelet.service", "lib/systemd/system/kubelet.service.d"] {
         files::remove(&format!("{root}/usr/{path}"))?;
     }
-    let (programs, bin) = (programs::kubernetes(CURRENT)?, format!("{root}/usr/local/bin/"));
+    let programs = programs::kubernetes(CURRENT)?;
+    let bin = format!("{root}/usr/local/bin/");
     let control_plane = ["apiserver", "controller-manager", "scheduler"].map(|part| format!("{programs}/bin/kube-{part}"));
     for path in control_plane.into_iter().chain([programs::etcd()? + "/usr/bin/etcd", "scripts/boot/flanneld".to_owned()]) {
         files::copy(&path, &bin)?;

@@ -52,7 +52,8 @@ pub(super) fn install(venv: &str) -> Result<()> {
 }
 
 pub(super) fn create_database() -> Result<()> {
-    let (packages, database) = (python_packages(), database());
+    let packages = python_packages();
+    let database = database();
     if files::exists(&database) {
         return Ok(());
     }

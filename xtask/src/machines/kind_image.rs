@@ -16,7 +16,9 @@ pub(crate) fn build() -> Result<()> {
         return Ok(());
     }
     super::install()?;
-    let ((_directory, work), debian, programs) = (files::temporary()?, cache("machines/images/debian"), programs::node(images::CURRENT)?);
+    let (_directory, work) = files::temporary()?;
+    let debian = cache("machines/images/debian");
+    let programs = programs::node(images::CURRENT)?;
     let root = format!("{work}/root");
     cmd!("cp -a {debian} {root}").quietly()?;
     cmd!("deploy/node-image/install.sh {root} {programs}").quietly()?;

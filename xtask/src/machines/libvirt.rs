@@ -56,7 +56,8 @@ pub(super) fn install(venv: &str) -> Result<()> {
         skip!("the node image for the libvirt host needs amd64");
     }
     install::debian(&["gcc", "genisoimage", "libvirt-dev", "pkg-config", "python3-dev", "qemu-utils"])?;
-    let (root, arguments) = (programs(), ["install", "--download-only", "--no-install-recommends", "-oDir::State::status=/dev/null"]);
+    let root = programs();
+    let arguments = ["install", "--download-only", "--no-install-recommends", "-oDir::State::status=/dev/null"];
     install::once(&root, &PACKAGES.join(" "), || install::unpack(&root, "bookworm", &[&arguments, PACKAGES].concat()))?;
     install::python_beside(venv, &python_packages(), &["libvirt-python==12.8.0"])
 }
@@ -73,7 +74,8 @@ pub(super) fn start() -> Result<()> {
 
 /// The mounts end with the cloud's namespaces.
 fn create_root(root: &str) -> Result<()> {
-    let (programs, instances) = (programs(), instances());
+    let programs = programs();
+    let instances = instances();
     files::create_directory(&instances)?;
     cmd!("cp -al {programs} {root}").quietly()?;
     files::create_directories(root, &["run", "tmp"])?;

@@ -55,7 +55,8 @@ pub(super) fn install() -> Result<()> {
 }
 
 pub(super) fn start(cloud: &OpenStack) -> Result<()> {
-    let (state, served) = (state(), format!("{}/files/cluster-api", run_directory()));
+    let state = state();
+    let served = format!("{}/files/cluster-api", run_directory());
     for name in ["openstack-cluster", "openstack-cloud-controller-manager"] {
         files::link(&cluster_api::provided(name)?, &format!("{state}/{name}"))?;
     }

@@ -61,7 +61,8 @@ fn run_directory() -> String {
 
 /// For tests and the `openstack` client.
 fn variables() -> Variables {
-    let (home, run) = (cache("machines"), run_directory());
+    let home = cache("machines");
+    let run = run_directory();
     let own = [
         ("OS_CLIENT_CONFIG_FILE", format!("{run}/clouds.yaml")),
         ("TEST_CLOUD_FILES", format!("{run}/files")),
@@ -103,7 +104,8 @@ fn profile() -> Profile {
 }
 
 fn cloud() -> OpenStack {
-    let (run, profile) = (run_directory(), profile());
+    let run = run_directory();
+    let profile = profile();
     OpenStack {
         run: format!("{run}/openstack/run"),
         first_port: 15510,
@@ -123,7 +125,9 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
     if matches!(arguments, ["install" | "up" | "start"]) {
         options::check()?;
     }
-    let (run, xtask, caller) = (run_directory(), command::xtask(), files::argument("."));
+    let run = run_directory();
+    let xtask = command::xtask();
+    let caller = files::argument(".");
     match arguments {
         ["install"] => install(),
         ["up"] => install().and_then(|()| task(&["start"])),
@@ -178,7 +182,8 @@ fn install() -> Result<()> {
     install::python("machines/client", CLIENT)?;
     // The S3 server and the OIDC provider of `tests/machines/services.py`.
     install::conda("machines/programs/s3", &["minio-server"])?;
-    let (provider, arguments) = (cache("machines/programs/oidc"), ["install", "--download-only", "--reinstall", "--no-install-recommends"]);
+    let provider = cache("machines/programs/oidc");
+    let arguments = ["install", "--download-only", "--reinstall", "--no-install-recommends"];
     let packages = ["glewlwyd", "glewlwyd-common", "dbconfig-no-thanks"];
     install::once(&provider, "glewlwyd", || install::unpack(&provider, "bookworm", &[&arguments[..], &packages].concat()))?;
     // Running servers use the images.

@@ -35,7 +35,8 @@ pub(crate) fn enter(command: Command, directory: &str) -> Result<Command> {
 }
 
 pub(super) fn create() -> Result<()> {
-    let (run, reap) = (run_directory(), "while :; do sleep 3600; done");
+    let run = run_directory();
+    let reap = "while :; do sleep 3600; done";
     let unshare = Daemon::new(&run, "unshare");
     let parent = unshare.start(cmd!("unshare --net --mount --pid --fork --mount-proc bash -c {reap} {run}"))?.pid().unwrap_or_default();
     unshare.wait(30, || {

@@ -34,7 +34,8 @@ impl Choice {
 /// Refuses an unknown value, and one that the running cloud does not have.
 pub(super) fn check() -> Result<()> {
     for choice in ALL {
-        let (variable, value) = (choice.variable, choice.value());
+        let variable = choice.variable;
+        let value = choice.value();
         match files::variable(variable) {
             Some(asked) if asked != "0" && asked != "1" => bail!("{variable} must be 0 or 1"),
             Some(asked) => ensure!(asked == value, "the test cloud runs with {variable}={value}; stop it with: cargo xtask machines down"),

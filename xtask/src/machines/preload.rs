@@ -19,7 +19,8 @@ fn add_programs(root: &str, tree: &str, paths: &[String]) -> Result<()> {
 /// Writes an image to `ROOT/images`. Its `PATH` has only programs that the upstream image has; the wrappers' shell is in `/opt/shell`.
 pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
     let (_directory, tree) = files::temporary()?;
-    let (program, bin) = (base_name(name).split(':').next().unwrap_or(name), format!("{tree}/usr/local/bin/"));
+    let program = base_name(name).split(':').next().unwrap_or(name);
+    let bin = format!("{tree}/usr/local/bin/");
     files::create_directories(&tree, &["tmp", "etc", "run", "opt", "usr/local/bin"])?;
     files::set_mode(&tree, 0o755)?;
     files::set_mode(&format!("{tree}/tmp"), 0o1777)?;
@@ -43,7 +44,8 @@ pub(super) fn pack(root: &str, name: &str, version: &str) -> Result<()> {
             wrap(programs::etcd()? + "/usr/bin/etcd")?;
             let tag = name.rsplit(':').next().unwrap_or_default();
             let release = Vec::from_iter(tag.split(['.', '-']).take(3).filter_map(|number| number.parse::<u32>().ok()));
-            let (etcdctl, is_3_5) = (programs::etcd()? + "/usr/bin/etcdctl", tag.starts_with("3.5."));
+            let etcdctl = programs::etcd()? + "/usr/bin/etcdctl";
+            let is_3_5 = tag.starts_with("3.5.");
             if is_3_5 { files::copy(&etcdctl, &bin) } else { wrap(etcdctl) }?;
             // Kubernetes built the earlier images itself, without this program.
             if release >= if is_3_5 { vec![3, 5, 23] } else { vec![3, 6, 5] } {

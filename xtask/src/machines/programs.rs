@@ -24,7 +24,8 @@ pub(crate) fn etcd() -> Result<String> {
 
 /// A directory in the layout that deploy/node-image/install.sh takes.
 pub(crate) fn node(version: &str) -> Result<String> {
-    let (directory, tools) = (cache(&format!("machines/programs/node-{version}")), tools()?);
+    let directory = cache(&format!("machines/programs/node-{version}"));
+    let tools = tools()?;
     let programs =
         files::list(&format!("{}/bin", kubernetes(version)?)).into_iter().chain([format!("{tools}/bin/helm")]).map(|path| ("bin", path));
     for (kind, path) in programs.chain(files::list(&format!("{tools}/lib/cni")).into_iter().map(|path| ("cni", path))) {

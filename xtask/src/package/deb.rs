@@ -46,8 +46,10 @@ pub(super) fn build(Build { binary, version, commit, time }: &Build, output: &st
     let libraries = cmd!("dpkg-shlibdeps {lenient...} -O {root}/usr/bin/jeroboam").directory(&work).read()?;
     // The time orders the builds between two releases; a commit hash would not.
     let version = format!("{version}+git{}", cmd!("date -u -d @{time} +%Y%m%d%H%M%S").read()?);
-    let (architecture, size) = (crate::install::architecture()?, cmd!("du -sk {root}").read()?);
-    let (name, email) = (variable("DEBFULLNAME"), variable("DEBEMAIL"));
+    let architecture = crate::install::architecture()?;
+    let size = cmd!("du -sk {root}").read()?;
+    let name = variable("DEBFULLNAME");
+    let email = variable("DEBEMAIL");
     let values = [
         ("version", version.as_str()),
         ("architecture", &architecture),

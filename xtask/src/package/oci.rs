@@ -16,7 +16,8 @@ const VOLUMES: [&str; 2] = ["/var/lib/jeroboam", "/var/lib/jeroboam-membership"]
 /// The image of the binary and this machine's C and C++ runtime. Returns the archive's path.
 pub(crate) fn build(Build { binary, version, commit, time }: &Build, output: &str) -> Result<String> {
     let (_directory, work) = files::temporary()?;
-    let (root, layer) = (format!("{work}/root"), format!("{work}/layer.tar"));
+    let root = format!("{work}/root");
+    let layer = format!("{work}/layer.tar");
     install(binary, &format!("{root}/usr/bin/jeroboam"), 0o755)?;
     for file in libraries("/", &[binary])?.iter().map(String::as_str).chain(["/etc/ssl/certs/ca-certificates.crt", "/etc/os-release"]) {
         files::copy(file, &format!("{root}{file}"))?;
@@ -71,7 +72,8 @@ fn archive(Image { name, layer, config, time }: &Image<'_>, path: &str) -> Resul
     let (_directory, layout) = files::temporary()?;
     // Each returns the blob's descriptor and its path in the archive.
     let blob = |kind: &str, file: &str| {
-        let (digest, size) = (sha256(file)?, std::fs::metadata(file)?.len());
+        let digest = sha256(file)?;
+        let size = std::fs::metadata(file)?.len();
         files::rename(file, &format!("{layout}/blobs/sha256/{digest}"))?;
         let descriptor =
             json!({"mediaType": format!("application/vnd.oci.image.{kind}"), "digest": format!("sha256:{digest}"), "size": size});
@@ -79,7 +81,8 @@ fn archive(Image { name, layer, config, time }: &Image<'_>, path: &str) -> Resul
     };
     let write =
         |name: &str, value: Value| files::write(&format!("{layout}/{name}"), format!("{value:#}\n")).map(|()| format!("{layout}/{name}"));
-    let (created, compressed) = (cmd!("date -u -d @{time} +%FT%TZ").read()?, format!("{layer}.gz"));
+    let created = cmd!("date -u -d @{time} +%FT%TZ").read()?;
+    let compressed = format!("{layer}.gz");
     let rootfs = json!({"type": "layers", "diff_ids": [format!("sha256:{}", sha256(layer)?)]});
     let config = json!({"created": created, "architecture": architecture()?, "os": "linux", "rootfs": rootfs, "config": config});
     let config = blob("config.v1+json", &write("new", config)?)?;

@@ -15,7 +15,8 @@ const CHART: &str = "deploy/helm/jeroboam";
 /// With `JEROBOAM_BINARY`, it packs that program and the client beside it, and accepts uncommitted changes.
 pub(crate) fn build(output: &str) -> Result<()> {
     ensure!(files::list(output).is_empty(), "{output} is not empty; a release must not mix with the files of another");
-    let (version, chart) = (env!("CARGO_PKG_VERSION"), files::read(&format!("{CHART}/Chart.yaml"))?);
+    let version = env!("CARGO_PKG_VERSION");
+    let chart = files::read(&format!("{CHART}/Chart.yaml"))?;
     let notes = notes(&files::read("docs/reference/release-notes.md")?, version)?;
     for line in [format!("version: {version}"), format!("appVersion: \"{version}\"")] {
         ensure!(chart.lines().any(|found| found == line), "the chart lacks the line {line}");
@@ -73,7 +74,9 @@ fn notes(page: &str, version: &str) -> Result<String> {
 }
 
 fn tarballs(build: &Build, client: &str, output: &str) -> Result<()> {
-    let ((_directory, work), version, architecture) = (files::temporary()?, &build.version, architecture()?);
+    let (_directory, work) = files::temporary()?;
+    let version = &build.version;
+    let architecture = architecture()?;
     cmd!("strip -o {work}/jeroboam-client {client}").run()?;
     let own = |path: &str| (path.to_owned(), path.to_owned());
     let mut server = vec![("jeroboam".to_owned(), build.binary.clone()), ("xterm-LICENSE.txt".to_owned(), XTERM_LICENSE.to_owned())];

@@ -14,7 +14,8 @@ pub(super) fn of(package: &str, Build { version, commit, time, .. }: &Build) -> 
     let (mut components, mut dependencies) = read(&cargo::dev(&options)?.read()?, &files::read(&files::checkout("Cargo.lock"))?)?;
     let root = purl(package, version);
     let mut own = components.remove(&root).context("the tree lacks its root")?;
-    (own["type"], own["properties"]) = (json!("application"), json!([{"name": "commit", "value": commit}]));
+    own["type"] = json!("application");
+    own["properties"] = json!([{"name": "commit", "value": commit}]);
     if package == "jeroboam" {
         let console: Value = serde_json::from_str(&files::read("tests/console/package.json")?)?;
         let version = console["devDependencies"]["@xterm/xterm"].as_str().context("the console names no version of xterm.js")?;
@@ -44,7 +45,8 @@ type Graph = (BTreeMap<String, Value>, BTreeMap<String, BTreeSet<String>>);
 
 /// Each line of `tree` is `DEPTH NAME vVERSION…|LICENSE`.
 fn read(tree: &str, lock: &str) -> Result<Graph> {
-    let ((mut components, mut dependencies), mut path) = (Graph::default(), Vec::<String>::new());
+    let (mut components, mut dependencies) = Graph::default();
+    let mut path = Vec::<String>::new();
     for line in tree.lines() {
         let parse = || {
             let (package, license) = line.trim_end_matches(" (*)").rsplit_once('|')?;
@@ -78,7 +80,8 @@ mod tests {
 
     #[test]
     fn the_client_s_list_has_its_dependencies_and_no_others() {
-        let (version, commit) = (env!("CARGO_PKG_VERSION").to_owned(), "abc".to_owned());
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        let commit = "abc".to_owned();
         let sbom = of("jeroboam-client", &Build { binary: String::new(), version, commit, time: "0".to_owned() }).unwrap();
         let find = |name: &str| sbom["components"].as_array().unwrap().iter().find(|found| found["name"] == name);
         let clap = find("clap").unwrap();

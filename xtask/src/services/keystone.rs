@@ -50,14 +50,18 @@ impl Keystone {
         if self.runs() {
             return Ok(Cleanup::default());
         }
-        let (venv, run, url, this) = (install()?, &self.run, self.url(), self.clone());
+        let venv = install()?;
+        let run = &self.run;
+        let url = self.url();
+        let this = self.clone();
         ensure!(daemon::responds(&url).is_err(), "another server responds at {url}; stop it, or set JEROBOAM_KEYSTONE_PORT");
         let cleanup = Cleanup::new(move || this.daemon().stop());
         files::clear(run)?;
         files::create_directories(run, &["tokens", "credentials"])?;
         let config = format!("{run}/keystone.conf");
         files::write(&config, files::template("keystone.conf", &[("run", run)])?)?;
-        let (user, group) = (cmd!("id -un").read()?, cmd!("id -gn").read()?);
+        let user = cmd!("id -un").read()?;
+        let group = cmd!("id -gn").read()?;
         let manage = || cmd!("{venv}/bin/keystone-manage --config-file {config}");
         manage().args(["db_sync"]).quietly()?;
         for keys in ["fernet_setup", "credential_setup"] {
@@ -67,7 +71,8 @@ impl Keystone {
         let options = [("password", PASSWORD), ("region-id", "here"), ("public-url", &url), ("internal-url", &url)];
         manage().args(["bootstrap"]).args(options.map(|(name, value)| format!("--bootstrap-{name}={value}"))).quietly()?;
         // One request at a time, because SQLite locks out a second writer.
-        let (wsgi, port) = (checkout("scripts/openstack/wsgi.py"), self.port.to_string());
+        let wsgi = checkout("scripts/openstack/wsgi.py");
+        let port = self.port.to_string();
         let server = cmd!("{venv}/bin/python -W ignore {wsgi} keystone.wsgi.api:application {port}").env("WSGI_THREADS", "1");
         self.daemon().start(server.env("OS_KEYSTONE_CONFIG_DIR", run).env("OS_KEYSTONE_CONFIG_FILES", &config))?.wait_for_http(&url)?;
         Ok(cleanup)

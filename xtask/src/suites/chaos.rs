@@ -61,7 +61,9 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
 
 /// Keystone and Kubernetes run only during the campaigns that use them.
 fn campaign(arguments: &[&str]) -> Result<()> {
-    let (mut variables, mut services, kubernetes) = (Variables::new(), Vec::<Cleanup<'_>>::new(), Kubernetes::shared()?);
+    let mut variables = Variables::new();
+    let mut services = Vec::<Cleanup<'_>>::new();
+    let kubernetes = Kubernetes::shared()?;
     if arguments.contains(&"clients") {
         let words: Vec<_> = arguments.iter().flat_map(|word| word.split('=')).collect();
         clients::install(&words.windows(2).filter(|pair| pair[0] == "--only").map(|pair| pair[1]).collect::<Vec<_>>())?;
@@ -96,7 +98,8 @@ fn all(checkpoint: &Checkpoint) -> Result<()> {
                 return Ok(());
             }
             say!("{line}");
-            let (began, result) = (Instant::now(), campaign(&line.split(' ').collect::<Vec<_>>()));
+            let began = Instant::now();
+            let result = campaign(&line.split(' ').collect::<Vec<_>>());
             result.as_ref().err().inspect(|error| say!("{error:#}"));
             // Only the harness itself can find a violation. Anything else that fails leaves the verdict unknown.
             let status = result
@@ -132,7 +135,8 @@ pub(crate) fn fuzz(arguments: &[&str]) -> Result<()> {
     let (requests, further) = arguments.split_first().unwrap_or((&"100000", &[]));
     let venv = install::python("schemathesis/venv-4.32.5", &["schemathesis==4.32.5"])?;
     cargo::build(&["jeroboam", "chaos"])?;
-    let (chaos, member) = (cargo::program("chaos"), cargo::program("jeroboam"));
+    let chaos = cargo::program("chaos");
+    let member = cargo::program("jeroboam");
     cmd!("{chaos} --jeroboam {member} fuzz --requests {requests} --schemathesis {venv}/bin/schemathesis {further...}").limit(6 * 3600).run()
 }
 

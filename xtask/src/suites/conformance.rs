@@ -33,7 +33,8 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     files::clear(&run.directory)?;
     ensure!(!record || !run.cloud.daemon("magnum").runs(), "a Magnum is running already; to stop it: cargo xtask openstack down");
     let magnum: &[&str] = if record { &["magnum", "magnum-conductor"] } else { &[] };
-    let (_cloud, _members) = (run.cloud.up(&[&["neutron", "glance", "nova"], magnum].concat())?, Cleanup::new(stop));
+    let _cloud = run.cloud.up(&[&["neutron", "glance", "nova"], magnum].concat())?;
+    let _members = Cleanup::new(stop);
     let port = if record { run.cloud.port("magnum").context("Magnum has no port")? } else { run.start_members()? };
     let _catalog = Cleanup::new(|| run.python("prepare.py").args(["unregister"]).run());
     run.python("prepare.py").args(["register", &format!("http://127.0.0.1:{port}/v1")]).run()?;
@@ -64,15 +65,18 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
 
 impl Run {
     fn python(&self, script: &str) -> Command {
-        let (venv, script) = (&self.venv, checkout(&format!("tests/conformance/{script}")));
+        let venv = &self.venv;
+        let script = checkout(&format!("tests/conformance/{script}"));
         cmd!("{venv}/bin/python {script}").env("PYTHONWARNINGS", "ignore").envs(&self.cloud.variables())
     }
 
     /// Returns the API port of the last member. It starts as a follower, so writes are forwarded.
     fn start_members(&self) -> Result<u16> {
         cargo::build(&["jeroboam", "testkit"])?;
-        let (directory, port) = (&self.directory, files::port_variable("JEROBOAM_CONFORMANCE_PORT", 15560)?);
-        let (config, mut settings) = (members::configure(directory, &self.cloud.keystone.url(), "")?, members::start_fake_heat(directory)?);
+        let directory = &self.directory;
+        let port = files::port_variable("JEROBOAM_CONFORMANCE_PORT", 15560)?;
+        let config = members::configure(directory, &self.cloud.keystone.url(), "")?;
+        let mut settings = members::start_fake_heat(directory)?;
         // The tempest plugin expects exactly one conductor.
         settings["api.one_service"] = json!("true");
         let group = json!({"config": config, "settings": settings});
@@ -81,7 +85,8 @@ impl Run {
     }
 
     fn suite(&self, suite: &str, mode: &str) -> Result<()> {
-        let (began, directory) = (Instant::now(), format!("{}/{suite}", self.directory));
+        let began = Instant::now();
+        let directory = format!("{}/{suite}", self.directory);
         files::create_directory(&directory)?;
         match suite {
             "tempest" => {
@@ -96,8 +101,8 @@ impl Run {
 
     fn opentofu(&self, directory: &str) -> Result<()> {
         let prefix = install::conda("conformance/opentofu", &["opentofu=1.11.5", "terraform-provider-openstack=1.31.0"])?;
-        let (url, helper) =
-            (self.cloud.keystone.url(), format!("'{}/bin/python' '{}'", self.venv, checkout("tests/conformance/node_group.py")));
+        let url = self.cloud.keystone.url();
+        let helper = format!("'{}/bin/python' '{}'", self.venv, checkout("tests/conformance/node_group.py"));
         let tofu = |[nodes, group, most]: [&str; 3], arguments: &[&str]| {
             let tofu = cmd!(
                 "env OS_AUTH_URL={url} OS_USERNAME=demo OS_PROJECT_NAME=demo OS_PASSWORD={PASSWORD} OS_USER_DOMAIN_NAME=Default

@@ -50,7 +50,8 @@ fn runs(node: &str) -> bool {
 }
 
 fn up(node: &str, binary: Option<&&str>) -> Result<()> {
-    let (bundle, root) = (cache("helm/node"), cache("helm/node/root"));
+    let bundle = cache("helm/node");
+    let root = cache("helm/node/root");
     ensure!(!files::exists(&bundle), "the node exists already; to remove it: cargo xtask helm down");
     let specification = specification(node)?;
     let binary =
@@ -100,7 +101,8 @@ fn specification(node: &str) -> Result<Value> {
 
 /// Every process and mount of the node ends with its first process. The logs are kept.
 fn down(node: &str) -> Result<()> {
-    let (bundle, logs) = (cache("helm/node"), cache("helm/node/root/var/log"));
+    let bundle = cache("helm/node");
+    let logs = cache("helm/node/root/var/log");
     if runs(node) {
         runc(&["kill", node, "KILL"]).quietly()?;
         wait::until("the node has stopped", 60, || (!runs(node)).then_some(()).context("it runs"))?;

@@ -47,7 +47,8 @@ pub(crate) fn monitoring() -> Result<()> {
     // Unpacked and not installed, because the package brings a system service.
     let root = cache("prometheus-bookworm");
     let prometheus = install::once(&root, "bookworm", || install::unpack(&root, "bookworm", &["download", "prometheus"]))? + "/usr/bin";
-    let (venv, programs) = (install::python("otlp-1.46.2", &["opentelemetry-proto==1.46.2"])?, programs("JEROBOAM_PROGRAMS")?);
+    let venv = install::python("otlp-1.46.2", &["opentelemetry-proto==1.46.2"])?;
+    let programs = programs("JEROBOAM_PROGRAMS")?;
     cmd!("{prometheus}/promtool check config deploy/monitoring/prometheus.yml").run()?;
     cmd!("{prometheus}/promtool test rules deploy/monitoring/alerts_test.yml").run()?;
     // The namespaces give the test its own ports and mounts, and end all its processes with it.
@@ -64,13 +65,15 @@ pub(crate) fn monitoring() -> Result<()> {
 }
 
 pub(crate) fn import_magnum() -> Result<()> {
-    let (venv, client) = (install::python("import/magnum-23.0.0", &["magnum==23.0.0", "waitress"])?, "openstack-5.0.0");
+    let venv = install::python("import/magnum-23.0.0", &["magnum==23.0.0", "waitress"])?;
+    let client = "openstack-5.0.0";
     clients::install(&[client])?;
     cargo::build(&["jeroboam", "testkit"])?;
     // The test changes the catalog, so it gets a Keystone of its own. The other servers use the three ports above it.
     let keystone = Keystone { run: cache("import/keystone"), port: files::port_variable("JEROBOAM_IMPORT_PORT", 15590)? };
     keystone.down()?;
-    let (_keystone, run) = (keystone.up()?, cache("import/run"));
+    let _keystone = keystone.up()?;
+    let run = cache("import/run");
     files::clear(&run)?;
     let arguments = [cargo::member(), cache(&format!("clients/{client}/bin/openstack")), run, keystone.port.to_string()];
     let check = cmd!("{venv}/bin/python tests/import/check.py {arguments...}").env("PYTHONWARNINGS", "ignore");
@@ -79,7 +82,8 @@ pub(crate) fn import_magnum() -> Result<()> {
 
 /// Logs and exec need a real kubelet.
 pub(crate) fn kubelet() -> Result<()> {
-    let (kubernetes, tests) = (Kubernetes::shared()?, || cargo::dev(&["test", "--locked", "--workspace", "--test", "*-it"]));
+    let kubernetes = Kubernetes::shared()?;
+    let tests = || cargo::dev(&["test", "--locked", "--workspace", "--test", "*-it"]);
     tests()?.args(["--no-run"]).run()?;
     kubernetes.down()?;
     let _kubernetes = kubernetes.up(true)?;
@@ -97,9 +101,12 @@ pub(crate) fn tests_on_openstack(variables: &[(&str, String)]) -> Result<()> {
 
 /// The drivers' tests and `chaos cloud` with these arguments; then the test cloud's campaigns: both drivers, zones, libvirt and Ironic.
 pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
-    let (steps, chaos, member) = (Steps::new(crate::skips::OPENSTACK), program("chaos"), program("jeroboam"));
+    let steps = Steps::new(crate::skips::OPENSTACK);
+    let chaos = program("chaos");
+    let member = program("jeroboam");
     cargo::build(&[])?;
-    let (cloud, all_stacks) = (openstack_up(&["barbican", "octavia"])?, [("JEROBOAM_TEST_ALL_STACKS", "1".to_owned())]);
+    let cloud = openstack_up(&["barbican", "octavia"])?;
+    let all_stacks = [("JEROBOAM_TEST_ALL_STACKS", "1".to_owned())];
     steps.run("drivers on a real OpenStack", || tests_on_openstack(&all_stacks))?;
     cmd!("{chaos} --jeroboam {member} cloud {arguments...}")
         .envs(&OpenStack::shared()?.variables())
@@ -109,7 +116,8 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     drop(cloud);
 
     require_test_cloud()?;
-    let (previous, mut cloud) = (cargo::previous("a3c8d5e")?, Cleanup::default());
+    let previous = cargo::previous("a3c8d5e")?;
+    let mut cloud = Cleanup::default();
     steps.run("a cloud whose servers boot", || test_cloud_up(&[]).map(|started| cloud = started))?;
     steps.run("the test cloud's own checks", || on_test_cloud(&["in", "python", "scripts/machines/check.py"]))?;
     on_test_cloud(&["in", "env", &format!("JEROBOAM_PREVIOUS={previous}"), "python", "tests/machines/run.py"])?;
@@ -188,6 +196,7 @@ pub(crate) fn demo() -> Result<()> {
     say!("Building (the first build takes minutes; much longer if RocksDB is compiled from source)");
     cargo::build(&["jeroboam", "demo"]).context("demo: FAIL it does not build")?;
     // The demo removes the directory unless it fails.
-    let (demo, directory) = (program("demo"), files::temporary()?.0.keep());
+    let demo = program("demo");
+    let directory = files::temporary()?.0.keep();
     cmd!("{demo} {directory}").run()
 }

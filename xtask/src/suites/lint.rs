@@ -70,14 +70,16 @@ fn shellcheck() -> Result<()> {
 }
 
 fn ruff() -> Result<()> {
-    let (venv, sources) = (install::python("ruff-0.17.8", &["ruff==0.17.8"])?, &sources(&["*.py"])?);
+    let venv = install::python("ruff-0.17.8", &["ruff==0.17.8"])?;
+    let sources = &sources(&["*.py"])?;
     cmd!("{venv}/bin/ruff check --no-cache --force-exclude {sources...}").run()?;
     cmd!("{venv}/bin/ruff format --no-cache --force-exclude --check {sources...}").run()
 }
 
 /// Checks the Python that the product ships. Magnum and its libraries are only on the operator's host.
 fn mypy() -> Result<()> {
-    let (venv, sources) = (install::python("mypy-1.18.2", &["mypy==1.18.2"])?, &sources(&["node/src/*.py"])?);
+    let venv = install::python("mypy-1.18.2", &["mypy==1.18.2"])?;
+    let sources = &sources(&["node/src/*.py"])?;
     cmd!("{venv}/bin/mypy --disallow-untyped-defs --ignore-missing-imports --cache-dir /dev/null {sources...}").run()
 }
 
@@ -92,8 +94,8 @@ fn ansible() -> Result<()> {
 
 /// Only conda-forge has a build of it.
 fn workflows() -> Result<()> {
-    let (actionlint, sources) =
-        (install::conda("actionlint", &["actionlint=1.7.12"])? + "/bin/actionlint", sources(&[".github/workflows"])?);
+    let actionlint = install::conda("actionlint", &["actionlint=1.7.12"])? + "/bin/actionlint";
+    let sources = sources(&[".github/workflows"])?;
     cmd!("{actionlint} {sources...}").run()
 }
 

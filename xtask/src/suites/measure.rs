@@ -32,7 +32,8 @@ pub(crate) fn bench(arguments: &[&str]) -> Result<()> {
 }
 
 fn run(member: &str, arguments: &[&str]) -> Result<()> {
-    let (bench, cloud) = (cargo::program("bench"), OpenStack::shared()?);
+    let bench = cargo::program("bench");
+    let cloud = OpenStack::shared()?;
     let started = (arguments.first() == Some(&"peer")).then(|| cloud.up(&["neutron", "glance", "nova", "magnum"])).transpose()?;
     let variables = started.as_ref().map(|_| cloud.variables()).unwrap_or_default();
     let etcd = files::variable("BENCH_ETCD").map_or_else(|| programs::etcd().map(|root| format!("{root}/usr/bin/etcd")), Ok)?;

@@ -17,7 +17,8 @@ fn program() -> Result<String> {
     if let Some(own) = which("cargo-nextest").filter(|own| cmd!("{own} nextest show-config version").succeeds()) {
         return Ok(own);
     }
-    let (root, (_build, build)) = (cache("nextest"), files::temporary()?);
+    let root = cache("nextest");
+    let (_build, build) = files::temporary()?;
     if install::conda_installer().is_some() {
         install::conda("nextest", &[&format!("cargo-nextest={VERSION}")])?;
     } else {

@@ -11,7 +11,8 @@ use crate::{
 
 /// Lets the real oslo.policy decide the cases of `api/tests/policy`, and records or checks the result.
 pub(crate) fn policy_vectors(check: bool) -> Result<()> {
-    let (path, venv) = ("api/tests/policy/vectors.json", install::python("policy/venv-6.0.1", &["oslo.policy==6.0.1"])?);
+    let path = "api/tests/policy/vectors.json";
+    let venv = install::python("policy/venv-6.0.1", &["oslo.policy==6.0.1"])?;
     let fresh = cmd!("{venv}/bin/python api/tests/policy/vectors.py").read_verbosely()?;
     if !check {
         return files::write(path, fresh);
@@ -25,9 +26,11 @@ pub(crate) fn compatibility(commit: &str) -> Result<()> {
     let version = cmd!("git show {commit}:model/src/version.rs").read()?;
     let version =
         version.lines().find_map(|line| line.strip_prefix("pub const VERSION: u32 = ")?.strip_suffix(';')).context("no cluster version")?;
-    let (mut name, mut fixture) = (version, checkout(&format!("tests/compat/fixtures/v{version}")));
+    let mut name = version;
+    let mut fixture = checkout(&format!("tests/compat/fixtures/v{version}"));
     if files::exists(&fixture) && commit != "HEAD" {
-        (name, fixture) = (commit, checkout(&format!("tests/compat/fixtures/{commit}")));
+        name = commit;
+        fixture = checkout(&format!("tests/compat/fixtures/{commit}"));
     }
     ensure!(!files::exists(&fixture), "{fixture} exists, and a recorded version never changes");
     let (binary, source, tests) = if commit == "HEAD" {
@@ -48,7 +51,8 @@ pub(crate) fn compatibility(commit: &str) -> Result<()> {
     cmd!("chown -R --reference=Cargo.toml {fixture}").privileged().run()?;
     // A later release applies entries as its cluster version does.
     if name == version {
-        let (model, (_directory, histories)) = (cargo::test_binary(tests.args(["--test", "*it"]), "model")?, files::temporary()?);
+        let model = cargo::test_binary(tests.args(["--test", "*it"]), "model")?;
+        let (_directory, histories) = files::temporary()?;
         cmd!("{model} --quiet --skip golden::").env("JEROBOAM_GOLDEN", &histories).directory(&source).run()?;
         let logs = files::list(&histories).into_iter().map(std::fs::read).collect::<Result<Vec<_>, _>>()?;
         files::write(&format!("{fixture}/golden.log"), logs.concat())?;

@@ -83,7 +83,8 @@ pub(crate) fn sequences(arguments: &[&str]) -> Result<()> {
         "conductor drivers-core drivers-engines drivers-openstack infrastructure openstack-client testkit sequences",
         &[],
     )?;
-    let (tester, arguments) = (program("sequences"), if arguments.is_empty() { &["draw"] } else { arguments });
+    let tester = program("sequences");
+    let arguments = if arguments.is_empty() { &["draw"] } else { arguments };
     cmd!("{tester} {arguments...}").run()
 }
 
@@ -114,7 +115,8 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     // Always the same cells, so that the result does not depend on luck; `make chaos` runs all of them.
     steps.run("crash matrix: 40 cells", || cmd!("{chaos} matrix --sample 40 --seed 40").run())?;
     steps.run("interrupted procedures: 60 cases", || {
-        let (member, previous) = (release()?, super::chaos::previous_for_procedures()?);
+        let member = release()?;
+        let previous = super::chaos::previous_for_procedures()?;
         cmd!("{chaos} --jeroboam {member} procedures --sample 60 --seed 60 {previous}").run()
     })?;
     steps.run("the node image in QEMU", virtual_machine::run)?;
@@ -146,7 +148,8 @@ fn is_of_head(binary: &str) -> Result<bool> {
 }
 
 fn installations(steps: &Steps) -> Result<()> {
-    let (release, dist) = (cache(installation::RELEASE), files::checkout("dist"));
+    let release = cache(installation::RELEASE);
+    let dist = files::checkout("dist");
     let install = |method| steps.run(&format!("installation from {method}"), || installation::test(method, &dist));
     steps.run("installation from git", || files::remove(&release).and_then(|()| installation::test("git", &dist)))?;
     steps.run("packages", || {
@@ -161,7 +164,8 @@ fn installations(steps: &Steps) -> Result<()> {
 
 /// Also starts Keystone, and returns its variables. Everything but Cargo runs beside the builds, which often leave a core idle.
 fn lint_and_build(steps: &Steps, programs: &[&str]) -> Result<(Cleanup<'static>, Variables)> {
-    let (keystone, mut cleanup) = (Keystone::shared()?, Cleanup::default());
+    let keystone = Keystone::shared()?;
+    let mut cleanup = Cleanup::default();
     let build = || {
         lint::formatting(steps)?;
         lint::clippy(steps)?;
@@ -200,7 +204,8 @@ fn manual(steps: &Steps) -> Result<()> {
 /// They use only the processor time that other steps leave while those wait.
 fn simulations(steps: &Steps, seeds: u32) -> Result<()> {
     [("whole", "the whole product", seeds), ("power", "power loss", 5 * seeds)].into_iter().try_for_each(|(kind, subject, seeds)| {
-        let (simulate, range) = (program("simulate"), format!("0..{seeds}"));
+        let simulate = program("simulate");
+        let range = format!("0..{seeds}");
         steps.run(&format!("simulation: {seeds} seeds of {subject}"), || cmd!("{simulate} {kind} --seeds {range}").in_idle_time().run())
     })
 }
@@ -219,7 +224,9 @@ fn chaos(member: &str, variables: &Variables, arguments: &[&str]) -> Result<()> 
 
 /// Applies the patch to a copy of the sources, and shows the check that finds each bug.
 pub(crate) fn planted(bugs: &[&str]) -> Result<()> {
-    let (copy, messages, planted) = (cache("planted"), cache("logs/planted.json"), program("planted"));
+    let copy = cache("planted");
+    let messages = cache("logs/planted.json");
+    let planted = program("planted");
     cargo::build(&["planted"])?;
     files::clear(&copy)?;
     // With their times, so that Cargo compiles only the patched crates again.

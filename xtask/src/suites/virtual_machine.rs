@@ -48,7 +48,8 @@ pub(crate) fn run() -> Result<()> {
         skip!("building the node image needs root on amd64; run: sudo -E cargo xtask test-node-image");
     }
     install::debian(&["genisoimage"])?;
-    let (qemu, work) = (install_qemu()?, cache("node-image"));
+    let qemu = install_qemu()?;
+    let work = cache("node-image");
     files::clear(&work)?;
     disk_image::build(&format!("{work}/node.qcow2"))?;
     cmd!("qemu-img resize {work}/node.qcow2 8G").quietly()?;
@@ -70,7 +71,9 @@ fn as_virtual_machine(qemu: &[String], work: &str) -> Result<()> {
 /// UEFI, a SATA disk, an Intel adapter and a static address. The config drive is a partition at the disk's end, where Ironic puts it.
 fn as_bare_metal(qemu: &[String], work: &str) -> Result<()> {
     files::write(&format!("{work}/drive/openstack/latest/network_data.json"), STATIC_NETWORK)?;
-    let (drive, disk, firmware) = (config_drive(work)?, format!("{work}/node.raw"), cache("qemu/usr/share/ovmf/OVMF.fd"));
+    let drive = config_drive(work)?;
+    let disk = format!("{work}/node.raw");
+    let firmware = cache("qemu/usr/share/ovmf/OVMF.fd");
     cmd!("qemu-img convert -O raw {work}/node.qcow2 {disk}").quietly()?;
     cmd!("sfdisk --relocate gpt-bak-std {disk}").quietly()?;
     cmd!("sfdisk --append {disk}").input("start=8100MiB, size=64MiB\n").quietly()?;
@@ -94,7 +97,8 @@ fn boot(machine: Command, console: &str, checks: &[(&str, &str)]) -> Result<()> 
     let machine = machine.args(MACHINE.split_whitespace()).args(["-serial", &format!("file:{console}")]);
     machine.limit(1200).run().with_context(|| files::tail(console, 30))?;
 
-    let (output, version) = (String::from_utf8_lossy(&std::fs::read(console)?).into_owned(), format!("v{CURRENT}"));
+    let output = String::from_utf8_lossy(&std::fs::read(console)?).into_owned();
+    let version = format!("v{CURRENT}");
     let node = [("kubeadm", version.as_str()), ("containerd", "2"), ("cri", "ok"), ("keepalived", "inactive"), ("bridge-filter", "1")];
     for (name, value) in [checks, &node, &[("host", "node-1"), ("grown", "yes"), ("cloud-init", "finished")]].concat() {
         let found = output.split(&format!("check {name}=")).nth(1).and_then(|rest| rest.split(char::is_whitespace).next());

@@ -100,7 +100,8 @@ cluster:update: role:member
 baymodel:publish: '@'
 ";
     let policy = Policy::with_file(file).unwrap();
-    let (member, builder) = (caller("p", "u", &["member"]), caller("p", "u", &["builder"]));
+    let member = caller("p", "u", &["member"]);
+    let builder = caller("p", "u", &["builder"]);
     let may = |who: &Caller, rule: &str| policy.allows(who, rule, &of("p", "v"));
     assert!(may(&builder, "bay:create") && may(&builder, "cluster:create") && !may(&member, "cluster:create"));
     assert!(may(&member, "cluster:get") && may(&member, "bay:get"));

@@ -102,7 +102,8 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Config<'static>>, Erro
 
 /// `key` is the client's key in base64.
 fn config<'a>(access: &'a Access, key: Option<&'a Secret>, role: Option<Role>) -> Config<'a> {
-    let (name, user) = (access.cluster.wanted.name.as_str(), role.map_or(USER, |role| role.name));
+    let name = access.cluster.wanted.name.as_str();
+    let user = role.map_or(USER, |role| role.name);
     let authority = access.authority.as_ref().map(|authority| STANDARD.encode(authority));
     let certificate = access.issued.as_ref().map(|issued| STANDARD.encode(&issued.certificate_pem));
     let arguments = ["credential", &access.cluster.id.to_string(), "--role", user].map(str::to_owned);

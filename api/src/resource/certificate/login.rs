@@ -88,7 +88,8 @@ pub(crate) async fn issue(call: &Call<'_>) -> Result<Reply<ExecCredential<'stati
     let secrets = secrets_of(&*view, &cluster)?;
     drop(view);
 
-    let (now_ms, valid) = (call.app.handle.platform().wall.now_ms(), Duration::from_secs(lifetime_s.into()));
+    let now_ms = call.app.handle.platform().wall.now_ms();
+    let valid = Duration::from_secs(lifetime_s.into());
     let client = Client { name: format!("keystone:{}", call.caller.user_id), organization: role.group.to_owned(), now_ms, valid };
     let issued =
         encrypt::authority(call, &secrets, Purpose::Cluster).await?.issue_client(&client).map_err(|error| signing_error(&error))?;

@@ -146,7 +146,8 @@ pub(super) async fn access(call: &Call<'_>, role: Option<Role>) -> Result<Access
 
 fn issue_client(call: &Call<'_>, authority: &CertificateAuthority) -> Result<Issued, Error> {
     let (name, organization) = ADMINISTRATOR;
-    let (now_ms, valid) = (call.app.handle.platform().wall.now_ms(), call.app.settings.certificate_lifetime);
+    let now_ms = call.app.handle.platform().wall.now_ms();
+    let valid = call.app.settings.certificate_lifetime;
     let client = Client { name: name.to_owned(), organization: organization.to_owned(), now_ms, valid };
     authority.issue_client(&client).map_err(|error| signing_error(&error))
 }

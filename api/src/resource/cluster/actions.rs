@@ -252,14 +252,17 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
         let current = template::query::by_id(view, details.cluster.template_id)?.unwrap_or_default();
         let group = group(details, named.as_deref())?;
         let only = details.groups.iter().find(|other| Some(other.id) == group && !other.is_default);
-        let (cluster, from, to) = (&details.cluster, &current.spec, &template.spec);
+        let cluster = &details.cluster;
+        let from = &current.spec;
+        let to = &template.spec;
         let masters = if only.is_none() { details.counts.masters } else { 0 };
         let mut warnings = Vec::from_iter(admission::upgrade(call, cluster, (from, to), masters)?);
         if from.coe == to.coe && versions::apply_to(call, &cluster.driver, Subject { cluster: &cluster.wanted, template: from }) {
             // Under one name there may be another image by now.
             let ids = cluster.resolved.as_ref().and_then(|ids| ids.image.clone()).zip(target.clone());
             let (old, new) = ids.unwrap_or_else(|| (from.image_id.clone(), to.image_id.clone()));
-            let (from, to) = (&TemplateSpec { image_id: old, ..from.clone() }, &TemplateSpec { image_id: new, ..to.clone() });
+            let from = &TemplateSpec { image_id: old, ..from.clone() };
+            let to = &TemplateSpec { image_id: new, ..to.clone() };
             let groups: Vec<NodeGroup> = details.groups.iter().cloned().map(resolved::group).collect();
             warnings.extend(versions::Upgrade { cluster, groups: &groups, only, from, to, images: &images }.check()?);
         }
@@ -303,8 +306,8 @@ async fn images(call: &Call<'_>, scope: Scope<'_>, (template, group): (&str, Opt
     let Found::One(cluster) = cluster::query::find(&*reading.view, ident(call.param(0)), scope)? else { return Ok(Images::default()) };
     let groups = nodegroup::query::of_cluster(&*reading.view, cluster.id)?;
     let group = group.map(|name| nodegroup::query::find(&*reading.view, cluster.id, ident(name))).transpose()?.flatten();
-    let (from, mut labels) =
-        (template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default().spec, cluster.wanted.labels.clone());
+    let from = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default().spec;
+    let mut labels = cluster.wanted.labels.clone();
     drop(reading);
     cluster::upgrade::relabel(&mut labels, &from, &template.spec, true);
     let subject = Subject { cluster: &cluster.wanted, template: &from };

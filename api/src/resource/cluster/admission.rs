@@ -199,7 +199,8 @@ pub(super) fn idle_autoscaler(call: &Call<'_>, (driver, subject): (&str, Subject
 /// # Errors
 /// 400 if the cluster starts with more workers.
 pub(super) fn max_node_count(call: &Call<'_>, driver: &str, subject: Subject<'_>, workers: u32) -> Result<Option<u32>, Error> {
-    let (labels, autoscales) = (&subject.cluster.labels, autoscales(call, driver, subject));
+    let labels = &subject.cluster.labels;
+    let autoscales = autoscales(call, driver, subject);
     match labels::MAX_NODE_COUNT.number(labels).ok().filter(|max| autoscales && *max != 0) {
         Some(max) if max < workers => {
             Err(Error::invalid(format!("node_count is {workers}, but the label max_node_count allows at most {max}")))
@@ -236,7 +237,8 @@ pub(crate) fn group_size(call: &Call<'_>, driver: &str, coe: &str, size: u32) ->
 /// # Errors
 /// 400 if it cannot be created.
 pub(crate) fn create_group(call: &Call<'_>, cluster: &Cluster, template: &TemplateSpec, group: &NodeGroup) -> Result<Warning, Error> {
-    let (driver, subject) = (cluster.driver.as_str(), Subject { cluster: &cluster.wanted, template });
+    let driver = cluster.driver.as_str();
+    let subject = Subject { cluster: &cluster.wanted, template };
     driver::check(call, driver, |driver| driver.check_new_group(subject, group).and_then(|()| driver.check_node_labels(subject, group)))?;
     volume_size(template, group.docker_volume_size)?;
     group_size(call, driver, &cluster.coe, group.node_count)?;
@@ -262,7 +264,8 @@ pub(crate) fn create_group(call: &Call<'_>, cluster: &Cluster, template: &Templa
 /// # Errors
 /// 400 if its nodes would reject them.
 pub(crate) fn relabel_group(call: &Call<'_>, cluster: &Cluster, template: &TemplateSpec, group: &NodeGroup) -> Result<Warning, Error> {
-    let (driver, subject) = (cluster.driver.as_str(), Subject { cluster: &cluster.wanted, template });
+    let driver = cluster.driver.as_str();
+    let subject = Subject { cluster: &cluster.wanted, template };
     driver::check(call, driver, |driver| driver.check_node_labels(subject, group))?;
     let effect = match ignores(call, driver, subject, Setting::Group("node_labels")) {
         true => format!("have no effect with driver {driver}"),
@@ -281,7 +284,8 @@ pub(super) fn upgrade(
     (from, to): (&TemplateSpec, &TemplateSpec),
     masters: u32,
 ) -> Result<Warning, Error> {
-    let (driver, subject) = (cluster.driver.as_str(), Subject { cluster: &cluster.wanted, template: from });
+    let driver = cluster.driver.as_str();
+    let subject = Subject { cluster: &cluster.wanted, template: from };
     driver::check(call, driver, |driver| driver.check_upgrade(subject, masters))?;
     let follows_labels = driver::maintains_clusters(call, driver) && from.coe == to.coe;
     let fixed = [

@@ -43,7 +43,8 @@ pub(crate) struct Origin {
 
 impl Origin {
     pub(super) fn of(cluster: &Cluster) -> Option<Self> {
-        let (adoption, deletion_refusal) = (cluster.adoption.as_ref()?, cluster.refusal(Need::Deletion));
+        let adoption = cluster.adoption.as_ref()?;
+        let deletion_refusal = cluster.refusal(Need::Deletion);
         Some(Self { stage: adoption.stage().word(), source: adoption.source.clone(), deletion_refusal })
     }
 }
@@ -99,7 +100,8 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, Err
 }
 
 fn read(fields: &mut Fields) -> Stage {
-    let (is_given, word) = (fields.has("stage"), fields.choice("stage", &Stage::ALL.map(Stage::word)));
+    let is_given = fields.has("stage");
+    let word = fields.choice("stage", &Stage::ALL.map(Stage::word));
     let word = fields.mandatory("stage", word, is_given);
     Stage::ALL.into_iter().find(|stage| stage.word() == word).unwrap_or(Stage::Held)
 }
@@ -117,12 +119,12 @@ pub(crate) async fn advance(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, 
     fields.finish()?;
     let view = call.read_newest().await?.view;
     let cluster = find(call, &*view)?;
-    let (before, owner) =
-        (AdoptionResponse::of(call, &*view, cluster.id)?, ownership::query::of(&*view, cluster.id)?.and_then(|row| row.owner()));
+    let before = AdoptionResponse::of(call, &*view, cluster.id)?;
+    let owner = ownership::query::of(&*view, cluster.id)?.and_then(|row| row.owner());
     drop(view);
     if before.origin.stage == Stage::Held.word() && matches!(stage, Stage::Managed | Stage::Deletable) {
-        let (owner, request) =
-            (owner.ok_or_else(|| Error::busy("the cluster has no owner yet"))?, ObserveClusterRequest { cluster: cluster.id });
+        let owner = owner.ok_or_else(|| Error::busy("the cluster has no owner yet"))?;
+        let request = ObserveClusterRequest { cluster: cluster.id };
         let response = call.app.handle.call(owner, method::SURVEY, request.encode_to_vec().into(), call.deadline).await?;
         let Findings { notes, .. } = Findings::decode(response).map_err(Error::internal)?;
         if !notes.is_empty() {
@@ -140,7 +142,8 @@ pub(crate) async fn advance(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, 
 /// takes the caller's token, as Magnum's drivers do.
 pub(super) async fn delete_credential(call: &Call<'_>, cluster: &Cluster) {
     let Some(id) = cluster.adoption.as_ref().and_then(|adoption| adoption.credential.as_ref()) else { return };
-    let (user, lookups) = (&cluster.user_id, call.app.settings.lookups.as_ref());
+    let user = &cluster.user_id;
+    let lookups = call.app.settings.lookups.as_ref();
     if async { lookups?.delete_credential(call.requester(), user, id).await }.await.is_none() {
         call.warn(&format!("the cluster's application credential {id} is kept; the user {user} or an administrator can delete it"));
     }

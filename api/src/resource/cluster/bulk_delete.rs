@@ -90,7 +90,8 @@ fn limit(call: &Call<'_>) -> Result<usize, Error> {
 
 /// Returns the first `most` matching clusters.
 async fn find_matching(call: &Call<'_>, reading: &Reading, matches: impl Fn(&Cluster) -> bool, most: usize) -> Result<Vec<Cluster>, Error> {
-    let (mut found, mut page) = (Vec::new(), Page::first(BATCH_SIZE));
+    let mut found = Vec::new();
+    let mut page = Page::first(BATCH_SIZE);
     let step = || {
         let clusters = query::list(&*reading.view, call.own_scope(), &page)?;
         page.after = clusters.last().map(|cluster| cluster.serial);

@@ -50,8 +50,8 @@ pub(crate) async fn command(
         return Err(Error::invalid(format!("cluster {} cannot be changed while its status is {}", cluster.id, cluster.status().word())));
     }
     let groups = nodegroup::query::of_cluster(view, cluster.id)?;
-    let (template, masters) =
-        (template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec, nodegroup::query::counts(&groups).masters);
+    let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
+    let masters = nodegroup::query::counts(&groups).masters;
     if target.master_count != masters && (target.master_count.is_multiple_of(2) || target.master_count > MAX_MASTERS) {
         return Err(Error::invalid(format!("the number of masters must be odd, and at most {MAX_MASTERS}")));
     }
@@ -70,9 +70,11 @@ pub(crate) async fn command(
     }
     resolve_flavors(call, cluster, &mut target).await?;
 
-    let (mut changed, mut changed_groups) = (cluster.clone(), groups.clone());
+    let mut changed = cluster.clone();
+    let mut changed_groups = groups.clone();
     target.apply(&mut changed, &mut changed_groups);
-    let (before, rows) = (Records { cluster, template: &template, groups: &groups }, ledger::rows(view, cluster.id, "")?);
+    let before = Records { cluster, template: &template, groups: &groups };
+    let rows = ledger::rows(view, cluster.id, "")?;
     let after = Records { cluster: &changed, groups: &changed_groups, ..before };
     let nodes = driver::capabilities(call, &cluster.driver).map_or(Ok(Vec::new()), |driver| driver.outdated(before, after, &rows));
     let nodes = nodes.map_err(Error::invalid)?;
@@ -120,7 +122,8 @@ pub(super) fn of_only_master(
 
 /// Checks the resources that labels name for the first time, which includes the labels that have had no effect so far.
 async fn look_up_labels(call: &Call<'_>, before: Records<'_>, after: Records<'_>) -> Result<(), Error> {
-    let (old, new) = (&before.cluster.wanted, &after.cluster.wanted);
+    let old = &before.cluster.wanted;
+    let new = &after.cluster.wanted;
     let subject = Subject { cluster: new, template: after.template };
     let candidate = admission::candidate(call, after.cluster, subject);
     lookup::in_labels(call, candidate, Setting::Label, (&labels::active(old, &old.labels), &new.labels)).await?;
@@ -154,7 +157,8 @@ fn refuse_two_dead_masters(view: &dyn View, cluster: &Cluster, inventory: &ledge
 
 /// A name that is unchanged keeps its ID, even if it means another flavor by now.
 async fn resolve_flavors(call: &Call<'_>, cluster: &Cluster, target: &mut Target) -> Result<(), Error> {
-    let (old, Target { spec, resolved, .. }) = (&cluster.wanted, target);
+    let old = &cluster.wanted;
+    let Target { spec, resolved, .. } = target;
     let flavors = [
         (&old.flavor_id, &spec.flavor_id, &mut resolved.flavor),
         (&old.master_flavor_id, &spec.master_flavor_id, &mut resolved.master_flavor),

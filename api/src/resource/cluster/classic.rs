@@ -86,7 +86,8 @@ pub(crate) struct BayRow<'a> {
 impl<'a> BayRow<'a> {
     fn new(call: &'a Call<'_>, details: &'a ClusterDetails) -> Self {
         let cluster = &details.cluster;
-        let (wanted, observed) = (&cluster.wanted, common::observed(cluster));
+        let wanted = &cluster.wanted;
+        let observed = common::observed(cluster);
         Self {
             uuid: cluster.id.uuid(),
             name: &wanted.name,
@@ -137,7 +138,8 @@ pub(crate) struct BayResponse<'a> {
 impl<'a> BayResponse<'a> {
     fn new(call: &'a Call<'_>, details: &'a ClusterDetails) -> Self {
         let cluster = &details.cluster;
-        let (wanted, observed) = (&cluster.wanted, common::observed(cluster));
+        let wanted = &cluster.wanted;
+        let observed = common::observed(cluster);
         Self {
             row: BayRow::new(call, details),
             status_reason: cluster.status_reason.as_deref(),

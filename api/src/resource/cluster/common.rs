@@ -193,8 +193,10 @@ const IN_PLACE: [&str; 4] = ["flavor_id", "master_flavor_id", "labels", "master_
 fn read_target(fields: &mut Fields, details: &ClusterDetails, named: &impl Fn(&str) -> bool) -> Option<Target> {
     let current = Target::of(&details.cluster, &details.groups);
     let mut target = current.clone();
-    (target.spec.flavor_id, target.spec.master_flavor_id) = (fields.optional_text("flavor_id"), fields.optional_text("master_flavor_id"));
-    (target.spec.labels, target.master_count) = (fields.dictionary("labels").or(BTreeMap::new()), master_count(fields));
+    target.spec.flavor_id = fields.optional_text("flavor_id");
+    target.spec.master_flavor_id = fields.optional_text("master_flavor_id");
+    target.spec.labels = fields.dictionary("labels").or(BTreeMap::new());
+    target.master_count = master_count(fields);
     let undoes = is_unfinished(&details.cluster) && IN_PLACE.into_iter().any(named);
     (target != current || undoes).then_some(target)
 }

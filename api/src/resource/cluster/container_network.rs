@@ -21,7 +21,8 @@ pub(super) fn check(call: &Call<'_>, driver: &str, subject: Subject<'_>, fixed_s
         return Ok(());
     };
     let (labels, refuse) = (&subject.cluster.labels, |invalid: labels::Invalid| Error::invalid(invalid.to_string()));
-    let (is_on, range) = (CONTAINER_NETWORK.boolean(labels).map_err(refuse)?, CONTAINER_NETWORK_CIDR.cidr(labels).map_err(refuse)?);
+    let is_on = CONTAINER_NETWORK.boolean(labels).map_err(refuse)?;
+    let range = CONTAINER_NETWORK_CIDR.cidr(labels).map_err(refuse)?;
     let servers = subject.template.dns_nameserver.iter().flat_map(|list| list.split(','));
     let servers = servers.filter_map(|server| server.trim().parse::<Ipv4Addr>().ok()).map(Cidr::from);
     let mut used = DOCKERS_OWN.into_iter().filter_map(network::parse).chain(fixed_subnet).chain(driver.own_subnet(subject)).chain(servers);

@@ -81,8 +81,10 @@ pub(crate) struct ClusterRow<'a> {
 impl<'a> ClusterRow<'a> {
     fn new(call: &'a Call<'_>, details: &'a ClusterDetails) -> Self {
         let cluster = &details.cluster;
-        let (wanted, observed) = (&cluster.wanted, common::observed(cluster));
-        let (backend_id, renamed) = (driver::backend_id(observed), call.version >= version::BACKEND_AS_CLUSTER_ID);
+        let wanted = &cluster.wanted;
+        let observed = common::observed(cluster);
+        let backend_id = driver::backend_id(observed);
+        let renamed = call.version >= version::BACKEND_AS_CLUSTER_ID;
         Self {
             uuid: cluster.id.uuid(),
             name: &wanted.name,
@@ -146,7 +148,8 @@ pub(crate) struct ClusterResponse<'a> {
 impl<'a> ClusterResponse<'a> {
     pub(super) fn new(call: &'a Call<'_>, details: &'a ClusterDetails) -> Self {
         let cluster = &details.cluster;
-        let (wanted, observed) = (&cluster.wanted, common::observed(cluster));
+        let wanted = &cluster.wanted;
+        let observed = common::observed(cluster);
         Self {
             row: ClusterRow::new(call, details),
             status_reason: cluster.status_reason.as_deref(),

@@ -101,7 +101,8 @@ pub(crate) fn usable<'a>(
     view: &dyn View,
     settings: &'a Settings,
 ) -> Result<impl Iterator<Item = &'static dyn Capabilities> + use<'a>, Error> {
-    let (announced, version) = (announced(view, settings)?, model::meta::cluster_version(view)?);
+    let announced = announced(view, settings)?;
+    let version = model::meta::cluster_version(view)?;
     let is_announced = move |driver: &&dyn Capabilities| announced.iter().any(|name| name == driver.name());
     let on_members = settings.catalog.iter().copied().filter(is_announced);
     Ok(on_members.filter(move |driver| is_usable(*driver, settings, version)))
@@ -127,7 +128,9 @@ fn not_on_any_member(driver: &str, coe: &str) -> Error {
 
 /// Checks the Magnum driver that `driver` stands in for: the named one, or the one that fits the template.
 fn check_magnum_driver(template: &TemplateSpec, named: Option<&str>, driver: &dyn Capabilities, settings: &Settings) -> Result<(), Error> {
-    let (kind, distro, coe) = (template.server_type.as_str(), template.cluster_distro.as_deref(), template.coe.as_str());
+    let kind = template.server_type.as_str();
+    let distro = template.cluster_distro.as_deref();
+    let coe = template.coe.as_str();
     let fits = |magnum: &&(&str, &str, &str, &str)| match named {
         Some(name) => magnum.0 == name && magnum.3 == coe,
         None => magnum.1 == kind && distro.is_none_or(|distro| magnum.2 == distro) && magnum.3 == coe,

@@ -53,7 +53,8 @@ fn count(fields: &mut Fields, key: &str) -> Option<u32> {
 }
 
 fn read_group(fields: &mut Fields) -> NodeGroup {
-    let (name, Timestamps { created_ms, updated_ms }) = (fields.required("name"), Timestamps::read(fields));
+    let name = fields.required("name");
+    let Timestamps { created_ms, updated_ms } = Timestamps::read(fields);
     let node_taints = node_metadata::taints(fields.take("node_taints")).unwrap_or_else(|_| {
         fields.add_error("node_taints must be a list of valid taints");
         Vec::new()
@@ -144,7 +145,8 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, E
     let mut fields = call.fields()?;
     let request = read(&mut fields);
     fields.finish()?;
-    let (reading, id) = (call.read_newest().await?, request.cluster.id);
+    let reading = call.read_newest().await?;
+    let id = request.cluster.id;
     let command = Command::ClusterAdopt(Box::new(compose(call, &*reading.view, request)?));
     if call.options.dry_run {
         let (_, state) = dry_run::preview(call, &*reading.view, &reading, command)?;
@@ -164,8 +166,11 @@ fn compose(call: &Call<'_>, view: &dyn View, Request { mut cluster, groups, ca, 
     let unusable = || Error::invalid(format!("an adoption needs the driver {DRIVER}, which is not enabled on any member"));
     let driver = driver::usable(view, &call.app.settings)?.find(|driver| driver.name() == DRIVER).ok_or_else(unusable)?;
     let group = |name: &str| groups.iter().find(|group| group.name == name).cloned().unwrap_or_default();
-    let (masters, workers) = (group(DEFAULT_MASTER), group(DEFAULT_WORKER));
-    let (image, master_flavor, flavor) = (masters.resolved_image, masters.resolved_flavor, workers.resolved_flavor);
+    let masters = group(DEFAULT_MASTER);
+    let workers = group(DEFAULT_WORKER);
+    let image = masters.resolved_image;
+    let master_flavor = masters.resolved_flavor;
+    let flavor = workers.resolved_flavor;
     cluster.resolved = image.is_some().then(|| Box::new(ResolvedIds { image, flavor, master_flavor, ..ResolvedIds::default() }));
     let adopted =
         driver.adopt(Records { cluster: &cluster, template: &template, groups: &groups }, &description).map_err(Error::invalid)?;

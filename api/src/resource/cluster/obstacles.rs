@@ -37,7 +37,8 @@ pub(crate) async fn check(call: &Call<'_>, reading: &Reading, cluster: &Cluster,
         Some((operation, nodegroup::query::of_cluster(&state, cluster.id).ok()?))
     };
     let Some((operation, groups)) = planned() else { return Ok(()) };
-    let (request, now) = (ObserveClusterRequest { cluster: cluster.id }.encode_to_vec(), Instant::now());
+    let request = ObserveClusterRequest { cluster: cluster.id }.encode_to_vec();
+    let now = Instant::now();
     let response =
         call.app.handle.call(owner, method::OBSTACLES, request.into(), now + call.deadline.saturating_duration_since(now) / 2).await;
     let found = response.ok().and_then(|response| Obstacles::decode(response).ok()).unwrap_or_default();

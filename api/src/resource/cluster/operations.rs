@@ -204,7 +204,8 @@ fn compose_create(call: &Call<'_>, view: &dyn View, request: CreateRequest) -> R
     let template = require_one(found, "template", &request.template)?;
     let driver = driver::choose(view, &template.spec, &call.app.settings)?;
     privileged::allow(call, &driver, &template.spec.coe)?;
-    let (node_count, master_count) = (request.node_count, request.master_count);
+    let node_count = request.node_count;
+    let master_count = request.master_count;
     let mut spec = inherit(call, request, &template, driver::spec_version(call, view, &driver)?);
     if matches!(template.spec.coe.as_str(), "swarm" | "swarm-mode") {
         let version = model::meta::cluster_version(view)?;
@@ -316,7 +317,8 @@ pub(super) async fn update(
 }
 
 async fn update_command(call: &Call<'_>, view: &(dyn View + Sync), details: &ClusterDetails, patch: Change) -> Result<Command, Error> {
-    let (Change { node_count, health, rollback, target }, cluster) = (patch, &details.cluster);
+    let Change { node_count, health, rollback, target } = patch;
+    let cluster = &details.cluster;
     if let Some(target) = target {
         if node_count.is_some_and(|count| count != details.workers()) || health.is_some() || rollback {
             return Err(Error::invalid("a change of flavors, labels or masters needs a request without node_count, health or rollback"));
@@ -427,7 +429,8 @@ async fn read_back(call: &Call<'_>, applied: &Applied, before: ClusterDetails) -
 /// Returns the cluster as `command` would leave it.
 pub(crate) fn previewed(call: &Call<'_>, reading: &Reading, id: ClusterId, command: Command) -> Result<WriteResult, Error> {
     let (done, state) = dry_run::preview(call, &*reading.view, reading, command)?;
-    let (applied, cluster) = (Applied { done, index: reading.index, replayed: false, wall_ms: None }, query::by_id(&state, id)?);
+    let applied = Applied { done, index: reading.index, replayed: false, wall_ms: None };
+    let cluster = query::by_id(&state, id)?;
     let cluster = cluster.ok_or_else(|| Error::internal("a dry run produced no cluster"))?;
     // Apply adds warnings of its own to the command's, so the events have them all.
     let events = model::event::query::of_cluster(&state, id, reading.index, PREVIEWED_EVENTS)?;

@@ -78,7 +78,8 @@ impl Preview {
         };
         started.target.iter().for_each(|target| target.apply(cluster, groups));
         let spec = |id| Ok::<_, Error>(template::query::by_id(state, id)?.unwrap_or_default().spec);
-        let (mut after, template) = (cluster.clone(), spec(started.template.unwrap_or(cluster.template_id))?);
+        let mut after = cluster.clone();
+        let template = spec(started.template.unwrap_or(cluster.template_id))?;
         relabel(&mut after.wanted.labels, &spec(cluster.template_id)?, &template, false);
         let snapshot = started.snapshot.map(|id| snapshot::by_id(state, cluster.id, id)).transpose()?.flatten();
         let records = Records { cluster: &after, template: &template, groups };
@@ -121,16 +122,18 @@ fn planned(ServerChange { group, old, new }: ServerChange) -> PlannedServer {
         (_, None) => "delete",
     };
     let zone = new.as_ref().and_then(|new| new.zone.clone());
-    let ((old_name, old_id), (new_name, flavor)) =
-        (old.map(|old| (old.name, old.id)).unzip(), new.map(|new| (new.name, new.flavor)).unzip());
+    let (old_name, old_id) = old.map(|old| (old.name, old.id)).unzip();
+    let (new_name, flavor) = new.map(|new| (new.name, new.flavor)).unzip();
     PlannedServer { action, nodegroup: group, old_name, old_id: old_id.flatten(), new_name, flavor, zone }
 }
 
 /// Adds the growth of all servers to the largest batch, in which old and new ones exist together. Without `batch`, all do.
 fn peak(servers: &[ServerChange], batch: Option<usize>, masters: u32, usage: fn(&Server) -> Option<u64>) -> Option<u64> {
-    let (mut growth, mut overlaps) = (0_u64, BTreeMap::<&str, Vec<u64>>::new());
+    let mut growth = 0_u64;
+    let mut overlaps = BTreeMap::<&str, Vec<u64>>::new();
     for (change, new) in servers.iter().filter_map(|change| Some((change, change.new.as_ref()?))) {
-        let (old, new) = (change.old.as_ref().map_or(Some(0), usage)?, usage(new)?);
+        let old = change.old.as_ref().map_or(Some(0), usage)?;
+        let new = usage(new)?;
         growth = growth.saturating_add(new.saturating_sub(old));
         // An only master goes before its successor comes.
         if change.group != DEFAULT_MASTER || masters > 1 {

@@ -38,7 +38,8 @@ pub(crate) async fn resync(call: &Call<'_>) -> Result<Reply<Resynced>, Error> {
     if !call.body.is_empty() {
         call.fields()?.finish()?;
     }
-    let (reading, name) = (call.read_newest().await?, call.param(0));
+    let reading = call.read_newest().await?;
+    let name = call.param(0);
     if let Some(applied) = call.prior_outcome(&reading)? {
         return Ok(Reply::json(&Resynced { dry_run: false, differences: None })?.replayed(applied.replayed));
     }

@@ -98,7 +98,8 @@ impl Upgrade<'_> {
                 "version skew was not checked: the image has no property kube_version, and the template no label {KUBE_TAG}"
             )));
         };
-        let (running, recorded) = (running(cluster), images.get(&from.image_id).copied().or_else(|| tag(&from.labels)));
+        let running = running(cluster);
+        let recorded = images.get(&from.image_id).copied().or_else(|| tag(&from.labels));
         if let Some(group) = self.only {
             return running.map_or(Ok(()), |masters| skew::check_kubelet(masters, (&group.name, target))).map(|()| None);
         }

@@ -158,7 +158,8 @@ fn read_new(fields: &mut Fields) -> (String, ContainerSpec) {
     fields.ignore(&["uuid", "status", "status_reason", "state", "problem", "exit_code"]);
     let cluster = if fields.has("cluster_uuid") && !fields.has("bay_uuid") { "cluster_uuid" } else { "bay_uuid" };
     let spec = ContainerSpec { volumes: volume::read(fields), ..ContainerSpec::default() };
-    let (cluster, spec) = (fields.required(cluster), spec::read(fields, spec));
+    let cluster = fields.required(cluster);
+    let spec = spec::read(fields, spec);
     (cluster, serving::read(fields, spec))
 }
 

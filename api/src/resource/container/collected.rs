@@ -111,7 +111,8 @@ mod tests {
     fn collect(max: usize, held: usize, committed: bool) -> Result<String, Error> {
         let others = Charge::new(&Arc::new(Budget::new(16 << 20)), Holder::Project(1));
         others.force(held);
-        let (memory, mut collected) = (others.sibling(), Collected::new(max));
+        let memory = others.sibling();
+        let mut collected = Collected::new(max);
         if committed {
             memory.commit();
         }

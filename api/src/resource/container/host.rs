@@ -37,7 +37,8 @@ pub(super) fn protect(call: &Call<'_>, view: &(impl View + ?Sized), cluster: &Cl
             return Err(Error::forbidden(format!("a member uses the host port {number}; choose another, or omit host_port")));
         }
     }
-    (create.shares_host, create.reserved_ports) = (true, reserved.into_iter().collect());
+    create.shares_host = true;
+    create.reserved_ports = reserved.into_iter().collect();
     Ok(())
 }
 

@@ -71,9 +71,11 @@ fn parse_since(text: &str) -> Result<u32, Error> {
 /// `GET /v1/containers/{container}/logs?tail=&follow=&replica=&after=&since=&timestamps=`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<Raw<EventStream>>>, Error> {
     call.allow_any(RULE)?;
-    let (tail, follow) = (call.query.number("tail", 0..=u32::MAX)?, call.query.flag("follow")?.unwrap_or(false));
+    let tail = call.query.number("tail", 0..=u32::MAX)?;
+    let follow = call.query.flag("follow")?.unwrap_or(false);
     let replica = call.query.number("replica", 1..=MAX_REPLICAS)?.map_or(0, |number| number - 1);
-    let (since, timestamps) = (call.query.get("since").map(parse_since).transpose()?, call.query.flag("timestamps")?.unwrap_or(false));
+    let since = call.query.get("since").map(parse_since).transpose()?;
+    let timestamps = call.query.flag("timestamps")?.unwrap_or(false);
     if !follow && call.query.get("after").is_some() {
         return Err(Error::invalid("after needs follow=true"));
     }

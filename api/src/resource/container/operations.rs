@@ -62,7 +62,8 @@ pub(super) async fn list(call: &Call<'_>, rule: &str, cluster: Option<&str>) -> 
     let problem = call.query.flag("problem")?;
     let matches = |container: &Container| problem.is_none_or(|wanted| Problem::of(container).is_some() == wanted);
     let reading = call.read().await?;
-    let (view, scope) = (&*reading.view, call.own_scope());
+    let view = &*reading.view;
+    let scope = call.own_scope();
     let marker = match pager.marker {
         Some(uuid) => Some(require_one(query::find(view, Ident::Id(uuid), scope)?, NOUN, &uuid.to_string())?),
         None => None,
@@ -173,7 +174,9 @@ pub(super) async fn create(call: &Call<'_>, cluster: &str, mut spec: ContainerSp
 fn new_container(call: &Call<'_>, view: &(impl View + ?Sized), cluster: &str, spec: ContainerSpec) -> Result<ContainerCreate, Error> {
     let found = require_one(cluster::query::find(view, ident(cluster), call.own_scope())?, "cluster", cluster);
     let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
-    let (id, operation, timeout_ms) = (ContainerId::new(call.uuid()), OperationId::new(call.uuid()), defaults::CONTAINER_TIMEOUT_MS);
+    let id = ContainerId::new(call.uuid());
+    let operation = OperationId::new(call.uuid());
+    let timeout_ms = defaults::CONTAINER_TIMEOUT_MS;
     let mut create = ContainerCreate { id, cluster: cluster.id, spec, operation, timeout_ms, ..ContainerCreate::default() };
     host::protect(call, view, &cluster, &mut create)?;
     create.data_key = encrypt_spec(call, view, (cluster.id, id), &mut create.spec)?;

@@ -31,7 +31,8 @@ pub(super) async fn refreshed(call: &Call<'_>, mut container: Container) -> Cont
         Ok(Some(seen)) if seen.exists => {
             container.status = seen.status;
             container.status_reason = seen.reason;
-            (container.exit_code, container.serving) = (seen.exit_code, seen.serving);
+            container.exit_code = seen.exit_code;
+            container.serving = seen.serving;
         }
         // A container without an engine id is still being created; one with an id has vanished.
         Ok(Some(_)) if container.engine_id.is_some() => {
@@ -65,7 +66,8 @@ async fn poll(call: &Call<'_>, container: &Container, limit: Instant) -> Result<
 /// # Errors
 /// 503.
 pub(super) async fn await_reachable(call: &Call<'_>, cluster: ClusterId) -> Result<(), Error> {
-    let (body, mut last_error) = (Bytes::from(ObserveClusterRequest { cluster }.encode_to_vec()), None);
+    let body = Bytes::from(ObserveClusterRequest { cluster }.encode_to_vec());
+    let mut last_error = None;
     loop {
         if let Some(owner) = owner(call, cluster).await? {
             match call.app.handle.call(owner, method::OWNER_READY, body.clone(), call.deadline).await {

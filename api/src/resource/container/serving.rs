@@ -77,7 +77,8 @@ fn address(endpoint: &Endpoint) -> String {
 
 impl<'a> From<&'a Container> for ServingResponse<'a> {
     fn from(container: &'a Container) -> Self {
-        let (spec, serving) = (&container.spec, container.serving.as_ref());
+        let spec = &container.spec;
+        let serving = container.serving.as_ref();
         let port = |port: &Port| {
             let endpoints = serving.into_iter().flat_map(|serving| &serving.endpoints);
             // Until an update has succeeded, old replicas answer on their former host ports.
@@ -150,7 +151,8 @@ pub(super) fn read(fields: &mut Fields, spec: ContainerSpec) -> ContainerSpec {
 }
 
 fn read_port(fields: &mut Fields) -> Port {
-    let (is_given, container_port) = (fields.has("container_port"), fields.exact_integer("container_port", 1, PORT_MAX));
+    let is_given = fields.has("container_port");
+    let container_port = fields.exact_integer("container_port", 1, PORT_MAX);
     Port {
         container_port: fields.mandatory("container_port", container_port, is_given),
         host_port: fields.exact_integer("host_port", 1, PORT_MAX).or(0),

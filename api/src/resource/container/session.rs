@@ -94,7 +94,8 @@ fn read_open(fields: &mut Fields, kind: Kind) -> SessionOpen {
         // Kubernetes cannot set TERM.
         Kind::Pod => {
             open.terminal = fields.object("terminal", read_size);
-            (open.pod_container, open.no_input) = (fields.text("container").some(), !fields.boolean("input").or(true));
+            open.pod_container = fields.text("container").some();
+            open.no_input = !fields.boolean("input").or(true);
         }
     }
     open
@@ -105,7 +106,8 @@ fn read_input(fields: &mut Fields) -> SessionInput {
         fields.add_error("data must be Base64");
         Vec::new()
     });
-    let (close, offset) = (fields.boolean("close").or(false), fields.exact_integer("offset", 0, u32::MAX).some());
+    let close = fields.boolean("close").or(false);
+    let offset = fields.exact_integer("offset", 0, u32::MAX).some();
     // Otherwise all input after the first would be taken for a repetition.
     if offset.is_none() && !data.is_empty() {
         fields.add_error("data needs offset, the number of bytes that were sent before");

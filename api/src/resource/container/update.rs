@@ -86,7 +86,9 @@ fn command(
     spec: ContainerSpec,
 ) -> Result<Command, Error> {
     let mut spec = ContainerSpec { previous: previous(old, spec.version), ..spec };
-    let (id, expected_revision, is_unchanged) = (old.id, old.revision, spec == old.spec);
+    let id = old.id;
+    let expected_revision = old.revision;
+    let is_unchanged = spec == old.spec;
     let keeps_replicas = ContainerSpec { name: old.spec.name.clone(), ..spec.clone() } == old.spec;
     let data_key = encrypt_spec(call, view, (old.cluster, id), &mut spec)?;
     // The same request repeats an update that has failed.
@@ -99,7 +101,8 @@ fn command(
         refuse_shifted_ports(&old.spec, &spec)?;
     }
     let cluster = cluster::query::by_id(view, old.cluster)?.ok_or_else(|| Error::missing("the container's cluster has been deleted"))?;
-    let (operation, timeout_ms) = (OperationId::new(call.uuid()), timeout_ms(&spec, spec.replica_count().max(old.spec.replica_count())));
+    let operation = OperationId::new(call.uuid());
+    let timeout_ms = timeout_ms(&spec, spec.replica_count().max(old.spec.replica_count()));
     let mut target = ContainerCreate { id, cluster: cluster.id, spec, operation, timeout_ms, data_key, ..ContainerCreate::default() };
     host::protect(call, view, &cluster, &mut target)?;
     Ok(Command::ContainerRollout(ContainerRollout { expected_revision, target }))

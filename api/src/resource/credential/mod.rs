@@ -20,7 +20,8 @@ pub(crate) async fn rotate(call: &Call<'_>) -> Result<Accepted, Error> {
     loop {
         let changed = operations::act(call, call.own_scope(), |view, details, expected_revision| {
             call.allow_cluster("credential:rotate", &details.cluster)?;
-            let (id, operation) = (details.cluster.id, OperationId::new(call.uuid()));
+            let id = details.cluster.id;
+            let operation = OperationId::new(call.uuid());
             let secrets = trust::another(call, view, &details.cluster)?;
             driver::check(call, &details.cluster.driver, |driver| driver.check_credential_rotation(secrets.is_some()))?;
             Ok(Command::ClusterCredentials(ClusterCredentials { id, expected_revision, operation, secrets }))

@@ -123,7 +123,8 @@ fn members(fields: &mut Fields) -> Vec<String> {
         }
     };
     let name = |value| if let Value::Text(name) = value { Some(name) } else { None };
-    let (length, names) = (list.len(), list.into_iter().filter_map(name).collect::<Vec<_>>());
+    let length = list.len();
+    let names = list.into_iter().filter_map(name).collect::<Vec<_>>();
     if names.len() != length {
         fields.add_error("member_ids must contain strings");
     }
@@ -172,7 +173,8 @@ fn membership(body: &[u8]) -> Result<Option<Change>, Error> {
     if fields.text("path") != Given::Set("/member_ids".to_owned()) {
         return Ok(None);
     }
-    let (verb, cluster) = (fields.required("op"), fields.required("value"));
+    let verb = fields.required("op");
+    let cluster = fields.required("value");
     fields.finish()?;
     match verb.as_str() {
         "add" => Ok(Some(Change::Join(cluster))),

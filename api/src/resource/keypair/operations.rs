@@ -46,7 +46,8 @@ pub(super) async fn list(call: &Call<'_>, rule: &str) -> Result<(Vec<KeyPair>, P
     call.allow(rule)?;
     let mut pager = Pager::of::<KeyPair>(call)?;
     let reading = call.read().await?;
-    let (view, project) = (&*reading.view, call.caller.project_id.as_str());
+    let view = &*reading.view;
+    let project = call.caller.project_id.as_str();
     let marker = match pager.marker {
         Some(uuid) => Some(require_one(query::find(view, model::Ident::Id(uuid), project)?, NOUN, &uuid.to_string())?),
         None => None,

@@ -266,9 +266,10 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<OrPlanned<Reply<NodeGroupR
     let changed = operations::update(call, |group| {
         let mut named = Vec::new();
         let mut fields = patch::apply_noting(document(group), &call.body, &PATCH, &mut named)?;
-        let (flavor_id, image_id) = (fields.optional_text("flavor_id"), fields.optional_text("image_id"));
-        let (labels, names_settings) =
-            (fields.dictionary("labels").or(BTreeMap::new()), named.iter().any(|name| !name.ends_with("_node_count")));
+        let flavor_id = fields.optional_text("flavor_id");
+        let image_id = fields.optional_text("image_id");
+        let labels = fields.dictionary("labels").or(BTreeMap::new());
+        let names_settings = named.iter().any(|name| !name.ends_with("_node_count"));
         let node_metadata = read_node_metadata(&mut fields);
         let bounds = bounds(&mut fields);
         fields.finish()?;

@@ -312,7 +312,8 @@ async fn update_command(
     }
     let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default();
     let warning = if group == *previous { None } else { admission::relabel_group(call, cluster, &template.spec, &group)? };
-    let (group, operation) = (NodeGroup { min_node_count, max_node_count, ..group }, OperationId::new(call.uuid()));
+    let group = NodeGroup { min_node_count, max_node_count, ..group };
+    let operation = OperationId::new(call.uuid());
     Ok(Command::NodeGroupUpdate(NodeGroupUpdate { group, expected_revision: previous.revision, operation, warning }))
 }
 

@@ -169,7 +169,8 @@ fn reason<'a>(view: &(impl View + ?Sized), operation: &'a Operation) -> Result<O
 /// Renders an operation. `view` and `now` determine whether it is stuck.
 pub(crate) fn to_response<'a>(view: &(impl View + ?Sized), operation: &'a Operation, now: Moment) -> Result<OperationResponse<'a>, Error> {
     let outlook = operation.failure().outlook();
-    let (accepted_ms, deadline_ms) = (times::accepted(operation).wall_ms, times::deadline_ms(operation, now));
+    let accepted_ms = times::accepted(operation).wall_ms;
+    let deadline_ms = times::deadline_ms(operation, now);
     Ok(OperationResponse {
         operation: operation.id.uuid(),
         cluster: operation.cluster.uuid(),

@@ -143,7 +143,8 @@ pub(super) async fn retry(call: &Call<'_>, name: &str) -> Result<WriteResult, Er
         Some(applied) => applied,
         None => {
             retry_rules::allow(call, &*reading.view, &find(call, &*reading.view, name, "operation:retry")?)?;
-            let (retry, secrets) = (OperationId::new(call.uuid()), trust_for_retry(call, &*reading.view, operation)?);
+            let retry = OperationId::new(call.uuid());
+            let secrets = trust_for_retry(call, &*reading.view, operation)?;
             trust::check_caller(call, secrets.as_ref()).await?;
             call.write(Command::OperationRetry(OperationRetry { operation, retry, secrets })).await?
         }

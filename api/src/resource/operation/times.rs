@@ -46,7 +46,8 @@ pub(crate) fn ended_ms(operation: &Operation) -> Option<u64> {
 
 /// Returns the deadline. That of an open operation moves by the downtime since its acceptance, and is otherwise equal in every response.
 pub(crate) fn deadline_ms(operation: &Operation, now: Moment) -> u64 {
-    let (planned, expected) = (accepted(operation).project(operation.deadline_ms), now.project(operation.deadline_ms));
+    let planned = accepted(operation).project(operation.deadline_ms);
+    let expected = now.project(operation.deadline_ms);
     if operation.open() && operation.accepted_wall_ms.is_some() && expected.abs_diff(planned) > NOISE_MS { expected } else { planned }
 }
 

@@ -80,12 +80,14 @@ pub(super) async fn create(call: &Call<'_>, project_id: String, resource: String
 
 /// Updates a quota. The handler has already authorized the caller.
 pub(super) async fn update(call: &Call<'_>, project: &str, resource: &str, hard_limit: u32) -> Result<Found, Error> {
-    let (project_id, resource) = (project.to_owned(), resource.to_owned());
+    let project_id = project.to_owned();
+    let resource = resource.to_owned();
     set(call, QuotaSet { project_id, resource, hard_limit, create: Some(false) }).await
 }
 
 async fn set(call: &Call<'_>, command: QuotaSet) -> Result<Found, Error> {
-    let (project, resource) = (command.project_id.clone(), command.resource.clone());
+    let project = command.project_id.clone();
+    let resource = command.resource.clone();
     let Applied { index, replayed, .. } = call.write(Command::QuotaSet(command)).await?;
     let reading = call.read_after(index).await?;
     let quota = query::of(&*reading.view, &project, &resource)?.ok_or_else(|| missing(&project).replayed(replayed))?;

@@ -29,7 +29,8 @@ struct Request {
 fn read(fields: &mut Fields) -> Request {
     fields.ignore(&["links"]);
     let has_id = fields.has("uuid");
-    let (project_id, user_id) = (fields.required("project_id"), fields.optional_text("user_id").unwrap_or_default());
+    let project_id = fields.required("project_id");
+    let user_id = fields.optional_text("user_id").unwrap_or_default();
     let timestamps = Timestamps::read(fields);
     let skip_lookups = fields.boolean("skip_lookups").or(false);
     let id = common::read_id(fields);
@@ -72,7 +73,8 @@ async fn insert(call: &Call<'_>, request: &Request) -> Result<Imported, Error> {
         let rng = &call.app.handle.platform().rng;
         spec.name = defaults::name(rng.number(), rng.number(), "template");
     }
-    let (project_id, user_id) = (request.project_id.clone(), request.user_id.clone());
+    let project_id = request.project_id.clone();
+    let user_id = request.user_id.clone();
     let Timestamps { created_ms, updated_ms } = request.timestamps;
     import::write(call, Command::TemplateImport(TemplateImport { id: request.id, spec, project_id, user_id, created_ms, updated_ms })).await
 }

@@ -54,7 +54,9 @@ pub(super) async fn list(
     let problem = call.query.flag("problem")?;
     let matches = |workload: &Workload| problem.is_none_or(|wanted| Problem::of(workload).is_some() == wanted);
     let reading = call.read().await?;
-    let (view, scope, kind) = (&*reading.view, call.own_scope(), collection.kind);
+    let view = &*reading.view;
+    let scope = call.own_scope();
+    let kind = collection.kind;
     let marker = match pager.marker {
         Some(uuid) => Some(require_one(query::find(view, kind, None, model::Ident::Id(uuid), scope)?, collection.noun, &uuid.to_string())?),
         None => None,
@@ -127,8 +129,11 @@ pub(super) async fn create(call: &Call<'_>, collection: &Collection, cluster: &s
             let found = require_one(cluster::query::find(&*reading.view, ident(cluster), call.own_scope())?, "cluster", cluster);
             let cluster = found.map_err(|error| error.reclassify(Class::Missing, Class::Invalid))?;
             drop(reading);
-            let (id, spec) = (WorkloadId::new(call.uuid()), source::read(call, collection, source).await?);
-            let (cluster, operation, timeout_ms) = (cluster.id, OperationId::new(call.uuid()), defaults::WORKLOAD_TIMEOUT_MS);
+            let id = WorkloadId::new(call.uuid());
+            let spec = source::read(call, collection, source).await?;
+            let cluster = cluster.id;
+            let operation = OperationId::new(call.uuid());
+            let timeout_ms = defaults::WORKLOAD_TIMEOUT_MS;
             let mut attempt = 1;
             loop {
                 let mut command = WorkloadCreate { id, cluster, spec: spec.clone(), operation, timeout_ms, data_key: None };

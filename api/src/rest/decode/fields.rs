@@ -271,7 +271,8 @@ impl Fields {
                 }
                 Some(_) => self.add_error(format!("{key} has an entry without a name")),
                 None => {
-                    let (name, kind) = (shortened(&name), value.kind());
+                    let name = shortened(&name);
+                    let kind = value.kind();
                     self.add_error(format!("the value of {name:?} in {key} must be a string or a number, not {kind}"));
                 }
             }

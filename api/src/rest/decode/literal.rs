@@ -21,7 +21,8 @@ pub(crate) fn pairs(text: &str) -> Option<Value> {
     let mut seen = HashSet::new();
     for pair in text.split(',') {
         let (key, value) = pair.split_once('=')?;
-        let (key, value) = (key.trim(), value.trim());
+        let key = key.trim();
+        let value = value.trim();
         if key.is_empty() || !seen.insert(key) || key.contains(['{', '\'', '"']) {
             return None;
         }

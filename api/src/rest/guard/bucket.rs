@@ -57,7 +57,8 @@ impl<K: Hash + Eq + Clone> Buckets<K> {
     /// Takes a token, or returns the time until one is available.
     pub(super) fn take(&self, key: &K) -> Result<(), Duration> {
         let Some(rate) = self.rate else { return Ok(()) };
-        let (now, interval) = (Instant::now(), rate.interval());
+        let now = Instant::now();
+        let interval = rate.interval();
         let mut full_at = self.full_at.lock().unwrap_or_else(PoisonError::into_inner);
         let bucket = full_at.get_or_insert_mut(key.clone(), || now);
         let after = (*bucket).max(now) + interval;

@@ -50,7 +50,8 @@ pub(crate) fn check_framing(parts: &Parts) -> Result<(), Error> {
         return Err(Error::malformed("ambiguous HTTP framing in this or an earlier request on the connection"));
     }
     let mut hosts = parts.headers.get_all(header::HOST).iter();
-    let (host, another) = (hosts.next(), hosts.next());
+    let host = hosts.next();
+    let another = hosts.next();
     let needed = parts.version == Version::HTTP_11 && parts.extensions.get::<Peer>().is_some();
     if another.is_some() || (needed && host.is_none()) {
         return Err(Error::malformed("a request must have exactly one Host header"));

@@ -151,7 +151,8 @@ impl Ledger {
     fn admit(&mut self, holder: Holder, from: usize, to: usize) -> Result<(), Shortage> {
         let used = self.used - from;
         let own = self.held.get(&holder).map_or(0, |held| held - from);
-        let (free, shared_free) = (self.capacity.saturating_sub(used), self.shared().saturating_sub(used));
+        let free = self.capacity.saturating_sub(used);
+        let shared_free = self.shared().saturating_sub(used);
         let allowed = match holder {
             Holder::Anonymous => (shared_free / RESERVE_DIVISOR).max(free / NEWCOMER_DIVISOR),
             Holder::Project(_) => shared_free.max(free / NEWCOMER_DIVISOR),

@@ -109,9 +109,11 @@ mod tests {
 
     #[test]
     fn attached_bytes_stay_charged_until_the_last_one_is_dropped() {
-        let (charge, data) = (charge(), Bytes::from_static(b"response"));
+        let charge = charge();
+        let data = Bytes::from_static(b"response");
         charge.grow_to(300).unwrap();
-        let (next, mut first) = (charge.sibling(), charge.attach(data));
+        let next = charge.sibling();
+        let mut first = charge.attach(data);
         let last = first.split_off(4);
         drop((charge, first));
         assert_eq!(next.grow_to(300), Err(Shortage::Project));

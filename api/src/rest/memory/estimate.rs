@@ -71,10 +71,12 @@ mod tests {
 
     #[test]
     fn the_estimate_covers_the_densest_trees() {
-        let (lists, objects) = ("[".repeat(60) + "0" + &"]".repeat(60), "{\"\":".repeat(60) + "0" + &"}".repeat(60));
+        let lists = "[".repeat(60) + "0" + &"]".repeat(60);
+        let objects = "{\"\":".repeat(60) + "0" + &"}".repeat(60);
         for element in ["0", "\"a\"", "[0]", "{\"\":0}", &lists, &objects] {
             let text = format!("[{}]", vec![element; 1025].join(","));
-            let (estimated, real) = (request(text.len()) + tree(text.as_bytes()), allocated(&Value::parse(&text).unwrap()));
+            let estimated = request(text.len()) + tree(text.as_bytes());
+            let real = allocated(&Value::parse(&text).unwrap());
             assert!(estimated >= real, "{element}: {estimated} < {real}");
         }
     }

@@ -92,7 +92,9 @@ impl Received {
 
     fn line(&mut self, phase: &str, kind: &str) -> String {
         let statuses: Vec<String> = self.statuses.iter().map(|(status, times)| format!("{status} × {times}")).collect();
-        let (half, most, all) = (self.quantile(50), self.quantile(99), self.quantile(100));
+        let half = self.quantile(50);
+        let most = self.quantile(99);
+        let all = self.quantile(100);
         format!("{phase:<10} {kind:<8} {:<28} {half:>9.1?} {most:>9.1?} {all:>9.1?}\n", statuses.join(", "))
     }
 }

@@ -80,7 +80,8 @@ pub(super) async fn doubled() -> Callers {
     }
     let [mut expired, mut trust, mut application] = [(); 3].map(|()| describe_token("alice", home, MEMBER));
     // Keystone forgets expired tokens. If it still described them, their expiry would have to be enforced.
-    (expired["issued_at"], expired["expires_at"]) = (json!("2020-01-01T00:00:00.000000Z"), json!("2020-01-01T01:00:00.000000Z"));
+    expired["issued_at"] = json!("2020-01-01T00:00:00.000000Z");
+    expired["expires_at"] = json!("2020-01-01T01:00:00.000000Z");
     add("expired", expired);
     trust["OS-TRUST:trust"] =
         json!({ "id": "t1", "impersonation": true, "trustor_user": { "id": "alice" }, "trustee_user": { "id": "svc" } });

@@ -92,7 +92,8 @@ async fn play(cast: Callers) {
     let stage = Fixture::set(cast).await;
     let router = api::router(stage.server.app.clone());
     let table = table();
-    let (mut wrong, mut cells) = (String::new(), 0);
+    let mut wrong = String::new();
+    let mut cells = 0;
     for request in REQUESTS {
         for (caller, expected) in CALLERS.into_iter().zip(&table[request.rule]) {
             let (status, text) = send(&stage, &router, request, caller).await;

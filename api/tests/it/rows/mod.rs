@@ -19,7 +19,8 @@ use std::{collections::BTreeSet, path::Path};
 #[tokio::test]
 async fn every_row_holds_and_its_page_is_current() {
     let stage = fixture::Fixture::set().await;
-    let (mut shown, mut wrong) = (Vec::new(), Vec::new());
+    let mut shown = Vec::new();
+    let mut wrong = Vec::new();
     for row in table::ROWS {
         let Some(call) = &row.call else {
             shown.push((row, None));

@@ -24,7 +24,9 @@ fn joined<T: ToString>(parts: impl IntoIterator<Item = T>, between: &str) -> Str
 fn line(row: &Row, played: Option<&Observations>) -> String {
     let requests = joined(row.routes().iter().map(|(verb, path)| format!("{verb} `{path}`")), "<br>");
     let mut tests: Vec<String> = row.tests.iter().map(|test| format!("`{test}`")).collect();
-    let (mut versions, mut refused, mut seen) = (String::new(), String::new(), [None; 3]);
+    let mut versions = String::new();
+    let mut refused = String::new();
+    let mut seen = [None; 3];
     if let (Some(call), Some(played)) = (&row.call, played) {
         versions = joined(played.versions.iter().map(|(minor, status)| format!("1.{minor}: {status}")), ", ");
         refused = joined(&played.refused, " ");
@@ -42,7 +44,8 @@ pub(super) fn page(rows: &[(&Row, Option<Observations>)]) -> String {
         page.push_str(&line(row, played.as_ref()));
     }
     let count = |is_played: bool| rows.iter().filter(|(row, played)| row.id.starts_with("R-") && played.is_some() == is_played).count();
-    let (played, held) = (count(true), count(false));
+    let played = count(true);
+    let held = count(false);
     writeln!(page, "\nOf {} rows for Magnum's API, {played} are sent and {held} are covered by named tests.", played + held).unwrap();
     page.push_str("\n## Quirks of Magnum's API\n\n| # | behaviour | covered by |\n|---|---|---|\n");
     for (number, surprise) in (1..).zip(QUIRKS) {

@@ -200,7 +200,8 @@ async fn absent(stage: &Fixture, call: &Call, own: &Sent<'_>, cast: &Placeholder
             cast.insert(word.to_owned(), nothing.to_owned());
             let path = stage.fill(&format!("{}{}", call.path, call.query), call.on, &mut cast).await;
             let sent = Sent { verb: call.verb, path, body: own.body.clone(), token: own.token, version: NEWEST };
-            let (what, answer) = (format!("for a {word} {nothing}"), send(stage, &sent, None).await);
+            let what = format!("for a {word} {nothing}");
+            let answer = send(stage, &sent, None).await;
             if call.unknown < 300 {
                 played.expect(&what, &answer, call.unknown);
             } else {

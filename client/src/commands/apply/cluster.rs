@@ -18,7 +18,8 @@ use crate::{
 impl Pass<'_> {
     /// Returns the cluster, which may be [only planned](super::project::is_planned).
     pub(super) fn cluster(&mut self, entry: &Entry) -> Result<Value, Error> {
-        let (api, mut live) = (&self.client.api, self.settled(named(&self.project.clusters, entry.name())?)?);
+        let api = &self.client.api;
+        let mut live = self.settled(named(&self.project.clusters, entry.name())?)?;
         self.note_problem(&live);
         self.line = entry.line(TEMPLATE_ID);
         let reference = entry.value[TEMPLATE_ID].as_str().or(live[TEMPLATE_ID].as_str());
@@ -51,7 +52,8 @@ impl Pass<'_> {
 
     /// Waits for a change in progress, such as that of an interrupted run.
     fn settled(&self, mut live: Value) -> Result<Value, Error> {
-        let (api, is_busy) = (&self.client.api, |cluster: &Value| inline(&cluster["status"]).ends_with("_IN_PROGRESS"));
+        let api = &self.client.api;
+        let is_busy = |cluster: &Value| inline(&cluster["status"]).ends_with("_IN_PROGRESS");
         if is_busy(&live) && !self.flags.plan && live["status"] != "DELETE_IN_PROGRESS" {
             // The status tells of a failure or a timeout.
             let _outcome = Progress::new(api, &self.client.cluster(uuid(&live))?, self.flags.timeout).of_cluster();
@@ -68,7 +70,8 @@ impl Pass<'_> {
 
     fn create_cluster(&mut self, entry: &Entry, template: &Value) -> Result<Value, Error> {
         self.line = entry.node.line;
-        let (api, mut body) = (&self.client.api, self.creation(entry, &[])?);
+        let api = &self.client.api;
+        let mut body = self.creation(entry, &[])?;
         body[TEMPLATE_ID] = template["uuid"].clone();
         body["merge_labels"] = (body["merge_labels"] != false).into();
         let request = Request::new(Method::POST, &["clusters"])?.json(body);

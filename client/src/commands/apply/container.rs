@@ -42,14 +42,16 @@ fn competes(one: &Value, other: &Value) -> bool {
         let ports = ports.map(|first| first..first.saturating_add(container["replicas"].as_u64().unwrap_or(1)));
         (Vec::from_iter(ports), Vec::from_iter(values("volumes", "id").filter(|id| id.is_string()).cloned()))
     };
-    let ((ports, volumes), (other_ports, other_volumes)) = (claims(one), claims(other));
+    let (ports, volumes) = claims(one);
+    let (other_ports, other_volumes) = claims(other);
     ports.iter().any(|own| other_ports.iter().any(|other| own.start < other.end && other.start < own.end))
         || volumes.iter().any(|id| other_volumes.contains(id))
 }
 
 impl Pass<'_> {
     pub(super) fn containers(&mut self, parent: &Entry, cluster: &Value) -> Result<(), Error> {
-        let (api, wanted) = (&self.client.api, parent.children(CONTAINERS));
+        let api = &self.client.api;
+        let wanted = parent.children(CONTAINERS);
         let containers = if is_planned(cluster) { Vec::new() } else { project::containers(api, cluster)? };
         let unlisted = containers.iter().filter(|live| self.flags.prune && wanted.iter().all(|entry| live["name"] != entry.name()));
         // The others keep their data until their successors run.
@@ -90,7 +92,8 @@ impl Pass<'_> {
         if body["image"].is_null() {
             return Ok(());
         }
-        (body["name"], body["cluster_uuid"]) = (json!(TRIAL), cluster["uuid"].clone());
+        body["name"] = json!(TRIAL);
+        body["cluster_uuid"] = cluster["uuid"].clone();
         let created = await_creation(self.client, &Request::new(Method::POST, &[CONTAINERS])?.json(body).waits_for_engine());
         for trial in project::containers(&self.client.api, cluster)?.iter().filter(|live| live["name"] == TRIAL) {
             self.remove(trial)?;
@@ -158,7 +161,8 @@ impl Pass<'_> {
     }
 
     fn create_container(&mut self, entry: &Entry, cluster: &Value) -> Result<(), Error> {
-        let (api, mut body) = (&self.client.api, self.creation(entry, &["image"])?);
+        let api = &self.client.api;
+        let mut body = self.creation(entry, &["image"])?;
         self.check_quotes(entry, &body)?;
         body["cluster_uuid"] = cluster["uuid"].clone();
         let request = Request::new(Method::POST, &[CONTAINERS])?.json(body).waits_for_engine();
@@ -183,7 +187,8 @@ impl Pass<'_> {
 
     /// Polls a container, which is null once it is deleted.
     fn await_container(&self, container: &Value, is_done: impl Fn(&Value) -> bool) -> Result<Value, Error> {
-        let (api, began) = (&self.client.api, Instant::now());
+        let api = &self.client.api;
+        let began = Instant::now();
         loop {
             let response = api.send_unless(&Request::get(&[CONTAINERS, uuid(container)])?, &[StatusCode::NOT_FOUND])?;
             let live = response.map(|response| response.body).unwrap_or_default();

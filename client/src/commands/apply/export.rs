@@ -23,7 +23,8 @@ impl Export {
     pub(crate) fn run(&self, selection: &dyn Selection) -> Result<(), Error> {
         let client = self.connection.open(selection)?;
         let project = Project::read(&client.api)?;
-        let (mut templates, mut clusters) = (project.templates.clone(), project.clusters.clone());
+        let mut templates = project.templates.clone();
+        let mut clusters = project.clusters.clone();
         if let Some(name) = &self.cluster {
             clusters.retain(|cluster| cluster["name"] == *name || cluster["uuid"] == *name);
             let cluster = clusters.first().ok_or_else(|| Error::Refused(format!("the project has no cluster {name:?}")))?;
@@ -59,7 +60,8 @@ fn own(fields: &[Field], live: &Value, parent: &Value) -> Value {
 
 fn cluster(api: &Api, project: &Project, live: &Value) -> Result<Value, Error> {
     let template = project.template(api, live[TEMPLATE_ID].as_str().unwrap_or_default())?;
-    let (mut cluster, groups) = (own(CLUSTER, live, &template), project::groups(api, live)?);
+    let mut cluster = own(CLUSTER, live, &template);
+    let groups = project::groups(api, live)?;
     if template["name"].as_str().is_some_and(|name| project.template(api, name).is_ok_and(|found| found["uuid"] == template["uuid"])) {
         cluster[TEMPLATE_ID] = template["name"].clone();
     }

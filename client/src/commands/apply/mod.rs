@@ -60,7 +60,8 @@ impl Apply {
         if !plan.mistakes.is_empty() {
             return Err(self.refusal(plan.mistakes));
         }
-        let (is_applied, mut problems) = (!self.plan && !plan.diff.is_empty(), plan.problems.clone());
+        let is_applied = !self.plan && !plan.diff.is_empty();
+        let mut problems = plan.problems.clone();
         if is_applied {
             if !plan.deletions.is_empty() {
                 self.confirm(&Vec::from_iter(plan.deletions.values().map(|subject| printable(subject))).join(", "))?;

@@ -103,7 +103,10 @@ impl<'a> Pass<'a> {
         entry: &Entry,
         work: impl FnOnce(&mut Self) -> Result<T, Error>,
     ) -> Result<Option<T>, Error> {
-        (self.subject, self.entry, self.line, self.has_heading) = (subject, entry.clone(), entry.node.line, false);
+        self.subject = subject;
+        self.entry = entry.clone();
+        self.line = entry.node.line;
+        self.has_heading = false;
         let mistake = match work(self) {
             Err(Error::Refused(cause) | Error::Usage(cause)) => (self.line, format!("{}: {cause}", self.subject)),
             result => return result.map(Some),
@@ -192,7 +195,8 @@ impl<'a> Pass<'a> {
 
     /// Changes a cluster or its groups, waits, and returns the cluster.
     pub(super) fn submit(&mut self, cluster: &Value, request: impl FnOnce(&str) -> Result<Request, Error>) -> Result<Value, Error> {
-        let (api, request) = (&self.client.api, request(uuid(cluster))?);
+        let api = &self.client.api;
+        let request = request(uuid(cluster))?;
         if self.defer(&request) {
             return Ok(cluster.clone());
         }

@@ -107,7 +107,8 @@ impl Reader<'_> {
 
     fn object(&mut self, node: &Node, fields: &[Field]) -> Value {
         self.check_keys(node, Some(fields));
-        let (entries, mut object) = (node.entries(), Map::new());
+        let entries = node.entries();
+        let mut object = Map::new();
         for field in fields {
             if let Some(value) = entries.get(field.name) {
                 object.insert(field.name.to_owned(), self.value(field.name, value, field.kind));

@@ -20,8 +20,10 @@ fn new_id() -> String {
 
 impl Pass<'_> {
     pub(super) fn template(&mut self, entry: &Entry) -> Result<(), Error> {
-        let (api, mut live) = (&self.client.api, named(&self.project.templates, entry.name())?);
-        let (is_new, mut requests) = (live.is_null(), Vec::new());
+        let api = &self.client.api;
+        let mut live = named(&self.project.templates, entry.name())?;
+        let is_new = live.is_null();
+        let mut requests = Vec::new();
         if is_new {
             live = self.creation(entry, &["coe", "image_id"])?;
             live["uuid"] = new_id().into();

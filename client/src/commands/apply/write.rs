@@ -26,7 +26,8 @@ pub(super) fn yaml(value: &Value) -> Vec<String> {
         lines.extend(yaml(item).iter().enumerate().map(|(index, line)| format!("{} {line}", if index == 0 { '-' } else { ' ' })));
     }
     for (key, value) in super::diff::entries(value) {
-        let (key, below) = (scalar(&key.into()), yaml(value));
+        let key = scalar(&key.into());
+        let below = yaml(value);
         lines.push(if below.is_empty() { format!("{key}: {}", scalar(value)) } else { format!("{key}:") });
         lines.extend(below.iter().map(|line| format!("  {line}")));
     }

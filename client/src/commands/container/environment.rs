@@ -54,7 +54,8 @@ fn surprise(value: &str) -> Option<&'static str> {
 
 fn read_file(file: &Path) -> Result<Map<String, Value>, Error> {
     let source = if file.as_os_str() == "-" { Path::new("/dev/stdin") } else { file };
-    let (text, mut variables) = (input::read(source).map_err(|error| Error::Usage(error.to_string()))?, Map::new());
+    let text = input::read(source).map_err(|error| Error::Usage(error.to_string()))?;
+    let mut variables = Map::new();
     for (line, number) in text.lines().zip(1..) {
         let place = printable(&format!("{}, line {number}", file.display()));
         let Some((name, value)) = parse_line(line).map_err(|error| Error::Usage(format!("{place}: {error}")))? else { continue };

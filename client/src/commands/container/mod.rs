@@ -114,7 +114,8 @@ impl Target {
 
 /// Sends the request that creates a container. The API retries a failing pull for minutes, so the cause is printed meanwhile.
 pub(super) fn await_creation(client: &Client, request: &Request) -> Result<Value, Error> {
-    let (problems, image) = (Request::get(&[CONTAINERS])?.query("problem", Some(true)), &request.to_step()["body"]["image"]);
+    let problems = Request::get(&[CONTAINERS])?.query("problem", Some(true));
+    let image = &request.to_step()["body"]["image"];
     let report = async {
         loop {
             tokio::time::sleep(4 * super::events::POLL).await;
@@ -176,7 +177,8 @@ fn row(container: &Value, is_wide: bool) -> Value {
     let mut row = container.clone();
     row["ports"] = serving::addresses(container).join(" ").into();
     if is_wide {
-        (row["command"], row["problem"]) = (shortened(&container["command"]), shortened(&container["problem"]["cause"]));
+        row["command"] = shortened(&container["command"]);
+        row["problem"] = shortened(&container["problem"]["cause"]);
     }
     if container["state"] == "restarting" {
         row["status"] = "Restarting".into();
@@ -188,7 +190,8 @@ fn row(container: &Value, is_wide: bool) -> Value {
 }
 
 fn list(client: &Client, cluster: Option<&str>, width: &Width) -> Result<(), Error> {
-    let (containers, is_wide) = (client.api.list(&Request::get(&[CONTAINERS])?.query("bay_ident", cluster), CONTAINERS)?, width.is_wide());
+    let containers = client.api.list(&Request::get(&[CONTAINERS])?.query("bay_ident", cluster), CONTAINERS)?;
+    let is_wide = width.is_wide();
     let rows = Vec::from_iter(containers.iter().map(|container| row(container, is_wide)));
     client.output.print(&containers, &width.list(&rows, &["name", "status", "image", "command", "ports", "problem", "uuid"], "problem"))?;
     if !is_wide && !client.output.json {

@@ -32,7 +32,8 @@ pub(crate) struct Run {
 impl Run {
     /// Returns the exit status.
     pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
-        let (request, cluster) = (self.create.request(client)?, client.cluster_of_container(&self.create.cluster)?);
+        let request = self.create.request(client)?;
+        let cluster = client.cluster_of_container(&self.create.cluster)?;
         let container = await_creation(client, &request).inspect_err(|error| clean_up(error, || discard(client, &cluster, &request)))?;
         let uuid = inline(&container["uuid"]);
         perform(client, &container, "start", super::DEFAULT_TIMEOUT).inspect_err(|error| clean_up(error, || delete(client, &uuid)))?;
@@ -51,7 +52,8 @@ impl Run {
 /// Returns the container's exit status, or that of a signal to this process.
 async fn attend(client: &Client, uuid: &str) -> Result<u8, Error> {
     let listen = |kind| signal(kind).map_err(Error::system("signals"));
-    let (mut interrupted, mut terminated) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let mut interrupted = listen(SignalKind::interrupt())?;
+    let mut terminated = listen(SignalKind::terminate())?;
     tokio::select! {
         status = await_exit(client, uuid) => status,
         _ = interrupted.recv() => Ok(128 + 2),

@@ -34,7 +34,9 @@ impl Settings {
     pub(super) fn add_to(&self, body: &mut Value) -> Result<(), Error> {
         body["environment"] = json!(self.environment.read()?);
         body["entrypoint"] = json!(fields::command_line(self.entrypoint.as_slice())?);
-        (body["memory"], body["cpus"], body["user"]) = (json!(self.memory), json!(self.cpus), json!(self.user));
+        body["memory"] = json!(self.memory);
+        body["cpus"] = json!(self.cpus);
+        body["user"] = json!(self.user);
         self.serving.add_to(body)
     }
 }

@@ -46,7 +46,8 @@ impl NodeChange<'_> {
     pub(super) async fn change(&mut self, batch: &[Machine]) -> Result<(), Error> {
         let ids = ids(batch);
         let mut listed = self.list().await?;
-        let (leaving, masters) = (survey::of_batch(&listed, batch), listed.iter().filter(|node| node.master).count());
+        let leaving = survey::of_batch(&listed, batch);
+        let masters = listed.iter().filter(|node| node.master).count();
         // A master that has not booted serves nothing, and the API may be down because it is the only one.
         let is_rescue = masters == 1 && batch.iter().any(|node| node.master && node.pinned) && !self.are_ready(batch).await?;
         if is_rescue && !leaving.is_empty() {
@@ -99,12 +100,15 @@ impl NodeChange<'_> {
 
     /// Replaces the masters, and deletes the restored nodes whose servers are gone.
     pub(super) async fn restore(&mut self) -> Result<(), Error> {
-        let (snapshots, mark, desired) = (self.provisioner.snapshots(), self.mark, self.desired);
+        let snapshots = self.provisioner.snapshots();
+        let mark = self.mark;
+        let desired = self.desired;
         let snapshots = snapshots.ok_or_else(|| desired.unsupported("restore a snapshot"))?;
         let snapshot = self.job.snapshot.as_ref().ok_or_else(|| Error::Refused("the snapshot has been deleted".to_owned()))?;
         self.try_back_up_if_ready().await?;
         self.until_done(|| snapshots.restore(mark, desired, snapshot)).await?;
-        let (listed, report) = (self.list().await?, self.await_report().await?);
+        let listed = self.list().await?;
+        let report = self.await_report().await?;
         let masters: Vec<ObservedNode> = listed.iter().filter(|node| node.master).cloned().collect();
         self.settle(&listed, &survey::without_server(self.desired, &listed, &report), &masters).await?;
         self.until_done(|| snapshots.finish_restore(mark, desired)).await?;
@@ -116,7 +120,9 @@ impl NodeChange<'_> {
         if !self.provisioner.snapshots().is_some_and(Snapshots::has_store) {
             return Ok(());
         }
-        let (shared, cluster, id) = (self.shared, self.desired.id, self.mark.operation.uuid().into());
+        let shared = self.shared;
+        let cluster = self.desired.id;
+        let id = self.mark.operation.uuid().into();
         let failed = |reason: String| format!("failed to take a snapshot before changing the masters: {reason}");
         snapshots::request(shared, cluster, id, Trigger::MasterChange).await.map_err(|reason| Error::Broken(failed(reason)))?;
         loop {

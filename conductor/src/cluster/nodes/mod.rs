@@ -130,7 +130,8 @@ impl<'a> NodeChange<'a> {
     }
 
     async fn upgrade(&mut self, batch: &[Machine]) -> Result<(), Error> {
-        let (to, ids) = (self.target()?, ids(batch));
+        let to = self.target()?;
+        let ids = ids(batch);
         if self.drains {
             self.prepare_upgrade(batch, to).await?;
         } else {
@@ -173,7 +174,8 @@ impl<'a> NodeChange<'a> {
 
     /// Ends an upgrade. The provisioner would rebuild nodes that no batch covered all at once, so they get a batch each first.
     async fn upgrade_rest(&mut self) -> Result<(), Error> {
-        let (desired, to) = (self.desired, self.target()?);
+        let desired = self.desired;
+        let to = self.target()?;
         if self.drains {
             let listed = self.list().await?;
             let report = self.await_report().await?;
@@ -188,7 +190,9 @@ impl<'a> NodeChange<'a> {
     /// Reconciles the cluster with its spec. A group can have more nodes than the records showed when the batches were planned, as after
     /// a failed upgrade. The provisioner would remove some of its own choice, so they are drained and removed first.
     async fn update(&mut self) -> Result<Effect, Error> {
-        let (provisioner, mark, desired) = (self.provisioner, self.mark, self.desired);
+        let provisioner = self.provisioner;
+        let mark = self.mark;
+        let desired = self.desired;
         if self.drains {
             let listed = self.list().await?;
             if survey::has_surplus(desired, &listed) {
@@ -211,7 +215,9 @@ impl<'a> NodeChange<'a> {
     }
 
     async fn edit(&mut self, edit: NodeEdit<'_>) -> Result<(), Error> {
-        let (provisioner, mark, desired) = (self.provisioner, self.mark, self.desired);
+        let provisioner = self.provisioner;
+        let mark = self.mark;
+        let desired = self.desired;
         self.until_done(|| provisioner.edit_nodes(mark, desired, edit)).await
     }
 

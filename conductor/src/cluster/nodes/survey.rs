@@ -32,7 +32,9 @@ pub(super) fn has_image(node: &ObservedNode, image: &str) -> bool {
 }
 
 fn machine(node: &ObservedNode) -> Machine {
-    let (external_id, name, group) = (node.external_id.clone(), node.name.clone(), node.group.clone().unwrap_or_default());
+    let external_id = node.external_id.clone();
+    let name = node.name.clone();
+    let group = node.group.clone().unwrap_or_default();
     Machine { external_id, name, group, master: node.master, pinned: false }
 }
 
@@ -221,7 +223,8 @@ mod tests {
 
     #[test]
     fn a_node_that_has_joined_again_is_up_and_its_old_entry_is_deleted() {
-        let (nodes, twice) = ([listed("a")], report(&[("a", false), ("a", true)]));
+        let nodes = [listed("a")];
+        let twice = report(&[("a", false), ("a", true)]);
         assert_eq!(not_up(&nodes, &nodes, &twice, true), None);
         assert_eq!(to_delete(&nodes, &[], &twice), [&twice.nodes[0]]);
     }

@@ -31,7 +31,8 @@ pub(super) fn moves(table: &mut LoadTable<'_>, staying: &[&ClusterEntry], goal: 
             stock.entry(owner).or_default().insert((entry.work, Reverse(entry.epoch), entry.cluster), entry);
         }
     }
-    let (mut moves, mut cannot) = (Vec::new(), Vec::new());
+    let mut moves = Vec::new();
+    let mut cannot = Vec::new();
     while let Some(most_loaded) = table.most_loaded(until, &cannot) {
         let Some((rank, to)) = pick(table, most_loaded, stock.get(&most_loaded), until) else {
             cannot.push(most_loaded);
@@ -57,7 +58,8 @@ fn pick(
     for to in &others {
         let Ok(room) = table.room(*to, until) else { break };
         let fits = |entry: &&&ClusterEntry| table.ineligible(*to, &entry.driver).is_none();
-        let (from, upper) = (floor(too_much), floor(room.saturating_add(1)));
+        let from = floor(too_much);
+        let upper = floor(room.saturating_add(1));
         if too_much <= room
             && let Some((rank, _)) = clusters.range(from..upper).find(|(_, entry)| fits(entry))
         {

@@ -68,10 +68,12 @@ fn write_loads(f: &mut fmt::Formatter<'_>, loads: &[MemberLoad]) -> fmt::Result 
     writeln!(f, "member  zone        weight  bays            work            share of the mean")?;
     for member_load in loads {
         let share = member_load.after.work * weight.max(1) * 100 / (total.work * member_load.weight()).max(1);
-        let (bays, work) =
-            (arrow(member_load.before.clusters, member_load.after.clusters), arrow(member_load.before.work, member_load.after.work));
-        let (zone, weight) = (if member_load.candidate.zone.is_empty() { "-" } else { &member_load.candidate.zone }, member_load.weight());
-        let (whole, part) = (share / 100, share % 100);
+        let bays = arrow(member_load.before.clusters, member_load.after.clusters);
+        let work = arrow(member_load.before.work, member_load.after.work);
+        let zone = if member_load.candidate.zone.is_empty() { "-" } else { &member_load.candidate.zone };
+        let weight = member_load.weight();
+        let whole = share / 100;
+        let part = share % 100;
         let state = member_load.state();
         let line = format!(
             "{:<7} {zone:<11} {weight:>6}  {bays:<15} {work:<15} {} {whole}.{part:02} {state}",

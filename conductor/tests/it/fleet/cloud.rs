@@ -65,8 +65,8 @@ pub(crate) struct Region {
 
 impl Region {
     pub(crate) async fn new(images: &[&str]) -> Self {
-        let (backend, keyring) =
-            (Backend::start_cloud().await.unwrap(), Keyring::read(Keyring::generate().unwrap().text().unwrap()).unwrap());
+        let backend = Backend::start_cloud().await.unwrap();
+        let keyring = Keyring::read(Keyring::generate().unwrap().text().unwrap()).unwrap();
         backend.cloud(|cloud| {
             cloud.add_test_resources();
             cloud.quotas.insert("gigabytes", 1 << 20);
@@ -74,7 +74,8 @@ impl Region {
             cloud.resources.find_mut("users", "demo").unwrap()["project_id"] = actor().project_id.into();
             images.iter().for_each(|name| drop(cloud.resources.add("images", json!({"name": name}))));
         });
-        let (outside, cloud) = (ScriptedBackend::default(), Arc::new(Cloud { backend, keyring }));
+        let outside = ScriptedBackend::default();
+        let cloud = Arc::new(Cloud { backend, keyring });
         outside.world(|world| world.cloud = Some(Arc::clone(&cloud)));
         Self { group: Group::with_backends([&outside; 3]).await, outside, cloud, booted: BTreeSet::new() }
     }
@@ -117,7 +118,8 @@ impl Region {
     }
 
     async fn boot(&mut self, server: &Value) -> Option<()> {
-        let (request, id) = (fake::request(server), server["id"].as_str().unwrap());
+        let request = fake::request(server);
+        let id = server["id"].as_str().unwrap();
         self.join(&request).await.filter(|response| response.outcome() == JoinOutcome::Script)?;
         let image = server["imageRef"].as_str().unwrap();
         let works = self.cloud.backend.cloud(|cloud| cloud.resources.find("images", image).unwrap()["name"] != BROKEN);
@@ -136,7 +138,8 @@ impl Region {
     }
 
     async fn join(&self, request: &JoinRequest) -> Option<JoinResponse> {
-        let (owner, handle) = (MemberId(self.group.owner(request.cluster).await?.member), self.group.handle());
+        let owner = MemberId(self.group.owner(request.cluster).await?.member);
+        let handle = self.group.handle();
         JoinResponse::decode(handle.call(owner, method::JOIN, request.encode_to_vec().into(), Instant::now() + TICK).await.ok()?).ok()
     }
 }

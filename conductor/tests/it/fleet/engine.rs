@@ -32,7 +32,8 @@ impl Fleet {
         for server in self.servers.iter().filter(|server| server.runs() && !self.cut_off.contains(&server.node.name)) {
             let new = NodeObject { boot: server.boot, heard: Instant::now(), cordon: None, pods: PODS };
             let object = self.objects.entry(server.node.name.clone()).or_insert(new);
-            (object.boot, object.heard) = (server.boot, Instant::now());
+            object.boot = server.boot;
+            object.heard = Instant::now();
         }
     }
 
@@ -119,7 +120,8 @@ impl Engine for FleetEngine {
         self.backend.fleet(self.cluster, |fleet| {
             fleet.api()?;
             let object = fleet.objects.get_mut(&node.name).unwrap();
-            (object.cordon, object.pods) = (None, PODS);
+            object.cordon = None;
+            object.pods = PODS;
             fleet.events.push(format!("uncordon {}", node.name));
             Ok(())
         })

@@ -215,7 +215,9 @@ impl Fleet {
 
     fn boot(&mut self, index: usize, image: &str) {
         let server = &mut self.servers[index];
-        (server.boot, server.node.image, server.node.ready) = (server.boot + 1, Some(image.to_owned()), true);
+        server.boot = server.boot + 1;
+        server.node.image = Some(image.to_owned());
+        server.node.ready = true;
         let broken = image == BROKEN || (!server.node.master && (self.boots_fail || self.broken_for_workers.as_deref() == Some(image)));
         server.up_at = (!broken).then(|| Instant::now() + self.profile.boot);
     }
@@ -275,8 +277,8 @@ impl Fleet {
     /// Gives each group its size. Like Heat, it removes the newest servers.
     fn resize(&mut self, desired: &DesiredCluster) {
         for group in &desired.groups {
-            let (size, count) =
-                (usize::try_from(group.node_count).unwrap(), self.servers.iter().filter(|server| server.is_in(group)).count());
+            let size = usize::try_from(group.node_count).unwrap();
+            let count = self.servers.iter().filter(|server| server.is_in(group)).count();
             for _ in size..count {
                 self.remove(self.servers.iter().rposition(|server| server.is_in(group)).unwrap());
             }

@@ -36,7 +36,9 @@ impl FleetProvisioner {
         nodes: &[String],
         change: impl FnOnce(&mut Fleet, &DesiredCluster, &[String]) + Send + 'static,
     ) -> Result<Progress<()>, Error> {
-        let (cluster, nodes, profile) = (cluster.clone(), nodes.to_vec(), self.profile);
+        let cluster = cluster.clone();
+        let nodes = nodes.to_vec();
+        let profile = self.profile;
         let call = move |world: &mut World| {
             if !world.created_for(cluster.id) {
                 return Err(Error::Gone("no such stack".to_owned()));
@@ -144,11 +146,13 @@ impl Nodes for FleetProvisioner {
                 self.unless_full(cluster, progress)
             }
             NodeEdit::Surge(to, nodes) => {
-                let (nodes, image) = (nodes.to_vec(), to.image_id.clone());
+                let nodes = nodes.to_vec();
+                let image = to.image_id.clone();
                 self.change("nodes.surge", mark, cluster, &[], move |fleet, _, _| fleet.surge(&nodes, &image)).await
             }
             NodeEdit::Upgrade(to, nodes) => {
-                let (what, image) = (if nodes.is_empty() { "fleet.upgrade" } else { "nodes.upgrade" }, to.image_id.clone());
+                let what = if nodes.is_empty() { "fleet.upgrade" } else { "nodes.upgrade" };
+                let image = to.image_id.clone();
                 self.change(what, mark, cluster, nodes, move |fleet, _, nodes| fleet.upgrade(nodes, &image)).await
             }
             NodeEdit::AddSuccessors(_) => Ok(Progress::Done(())),
@@ -168,7 +172,8 @@ impl Credentials for FleetProvisioner {
     }
 
     async fn install_trust(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
-        let (id, trust) = (cluster.id, cluster.trust.clone());
+        let id = cluster.id;
+        let trust = cluster.trust.clone();
         let install = move |world: &mut World| {
             if !world.created_for(id) {
                 return Err(Error::Gone("no such stack".to_owned()));

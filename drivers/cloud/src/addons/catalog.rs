@@ -139,7 +139,8 @@ impl File {
     }
 
     fn into_catalog(self) -> Result<Catalog, String> {
-        let (helm, addons) = (entries("helm", self.helm, Download::validate)?, entries("addons", self.addons, Addon::validate)?);
+        let helm = entries("helm", self.helm, Download::validate)?;
+        let addons = entries("addons", self.addons, Addon::validate)?;
         Ok(Catalog { helm, addons, autoscaler: AutoscalerProvider::Magnum })
     }
 }

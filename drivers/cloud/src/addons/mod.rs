@@ -182,7 +182,8 @@ impl Catalog {
 
     /// Plans the add-ons of an adopted cluster. It keeps its pod network and all others, but its autoscaler ran in the management cluster.
     pub fn plan_adopted(&self, desired: &DesiredCluster, settings: &Settings, pod_cidr: &str) -> Result<Plan, Error> {
-        let (mut catalog, mut desired) = (self.clone(), desired.clone());
+        let mut catalog = self.clone();
+        let mut desired = desired.clone();
         catalog.addons.retain(|_, addon| addon.label.as_deref() == Some(AUTO_SCALING));
         desired.spec.labels.retain(|name, _| !is_foreign(name));
         desired.template.network_driver = None;
@@ -256,7 +257,8 @@ impl Addon {
     fn line(&self, name: &str, desired: &DesiredCluster, known: &BTreeMap<&str, &str>, uses_grpc: bool) -> Result<String, Error> {
         let mut merged = values::expand(&self.values, known).map_err(Error::Refused)?;
         if ::labels::is_dual_stack(&desired.spec) {
-            let (pods, mut known) = (::labels::POD_IPV6_CIDR.ipv6_cidr(&desired.spec.labels)?.to_string(), known.clone());
+            let pods = ::labels::POD_IPV6_CIDR.ipv6_cidr(&desired.spec.labels)?.to_string();
+            let mut known = known.clone();
             known.insert(values::VALUE, &pods);
             values::merge(&mut merged, values::expand(&self.dual_stack_values, &known).map_err(Error::Refused)?);
         }

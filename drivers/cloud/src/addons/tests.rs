@@ -125,7 +125,8 @@ fn cloud_add_ons_know_their_cluster_and_their_secret() {
     let mut desired = cluster("flannel", &[ALL.as_slice(), &[("octavia_provider", "ovn")]].concat());
     let network = "8a3c0e0e-52f1-4f0b-9f55-0c5d1f3a7b11";
     desired.template.external_network_id = Some(network.to_owned());
-    let (plan, id) = (plan(&desired), desired.id.to_string());
+    let plan = plan(&desired);
+    let id = desired.id.to_string();
     let [controller, csi, autoscaler, keystone] =
         ["cloud-controller", "cinder-csi", "autoscaler", "keystone-auth"].map(|name| release(&plan, name).1);
     assert_eq!([&controller["cluster"]["name"], &csi["clusterID"], &autoscaler["autoDiscovery"]["clusterName"]], [&json!(id); 3]);

@@ -51,7 +51,8 @@ impl ObservedEngine {
             self.health_reason.insert(part, reason);
         }
         if size > MAX_STATUS {
-            let (count, max) = (self.nodes.len(), MAX_STATUS >> 10);
+            let count = self.nodes.len();
+            let max = MAX_STATUS >> 10;
             return Err(Error::Broken(format!(
                 "the status of the cluster's {count} nodes exceeds {max} KiB; delete those without a server"
             )));

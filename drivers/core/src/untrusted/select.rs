@@ -184,7 +184,8 @@ mod tests {
 
     /// Returns the items, and then the rest.
     fn select(layout: Layout, text: &[u8], chunk_size: usize) -> Result<Value, Error> {
-        let (mut selector, mut all) = (Selector::new(FIELDS, layout), Vec::new());
+        let mut selector = Selector::new(FIELDS, layout);
+        let mut all = Vec::new();
         for mut chunk in text.chunks(chunk_size) {
             while let Some((item, _)) = selector.next_item(&mut chunk)? {
                 all.push(item);
@@ -197,7 +198,8 @@ mod tests {
     fn the_result_does_not_depend_on_the_chunks() {
         let item = r#"{"x": {"a": ["}\"", {}], "y": "\\"}, "a": [{}, "x", {"x": 1, "b": null}, [1, 2]], "x\"": 2, "b": "é,\"{", "z": []}"#;
         let kept = json!({"a": [{}, "x", {"b": null}, [1, 2]], "b": "é,\"{"});
-        let (list, stream) = (format!(r#"{{"a": 1, "items": [{item}, {{"x": 1}}], "next": "n"}}"#), format!("{item}\n{item}\n"));
+        let list = format!(r#"{{"a": 1, "items": [{item}, {{"x": 1}}], "next": "n"}}"#);
+        let stream = format!("{item}\n{item}\n");
         for size in 1..=stream.len() {
             assert_eq!(select(Layout::Object, item.as_bytes(), size), Ok(json!([kept])));
             assert_eq!(select(Layout::Stream, stream.as_bytes(), size), Ok(json!([kept, kept, null])));

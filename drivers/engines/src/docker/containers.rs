@@ -122,7 +122,8 @@ async fn create_replica(
 ) -> Result<Replica, Error> {
     let body = spec::body(mark, desired, index, network)?;
     let options = CreateContainerOptionsBuilder::new().name(&name::replica(desired.id, index)).build();
-    let (docker, image) = (client.docker()?, body.image.as_deref().unwrap_or_default());
+    let docker = client.docker()?;
+    let image = body.image.as_deref().unwrap_or_default();
     let mut pulled = false;
     for _ in 0..MAX_ATTEMPTS {
         if let Some(replica) = find_replica(client, desired.id, index).await? {

@@ -205,7 +205,8 @@ impl Connector for DockerConnector {
         }
         let address = provisioned.api_address.as_deref();
         let address = address.ok_or_else(|| Error::Broken("the address of the cluster's engine is not known yet".to_owned()))?;
-        let (network, range) = (provisioned.network.clone(), cluster.container_network().filter(|_| provisioned.network.is_none()));
+        let network = provisioned.network.clone();
+        let range = cluster.container_network().filter(|_| provisioned.network.is_none());
         Ok(Arc::new(DockerEngine { client: self.client(address, cluster.access.as_ref())?, network, range }))
     }
 }

@@ -33,7 +33,8 @@ fn needs_shell(line: &str, words: &[String]) -> bool {
     let program = words.first().map_or("", String::as_str);
     // In `sh -c "a=1; test $a"`, the variable is the inner shell's.
     let is_shell = matches!(program.rsplit('/').next(), Some("sh" | "ash" | "bash" | "dash"));
-    let (mut quote, mut characters) = (None, line.trim().chars().peekable());
+    let mut quote = None;
+    let mut characters = line.trim().chars().peekable();
     while let Some(character) = characters.next() {
         let next = characters.peek().copied().unwrap_or(' ');
         let expands = character == '`' || (character == '$' && (next.is_ascii_alphabetic() || "_{(".contains(next)));

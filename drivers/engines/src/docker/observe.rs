@@ -116,7 +116,8 @@ pub(crate) fn kill_reason(reported: &ContainerInspectResponse) -> Option<String>
         return cause(state);
     }
     // Docker calls every ended container unhealthy.
-    let (failures, allowed) = (state.health.as_ref()?.failing_streak?, reported.config.as_ref()?.healthcheck.as_ref()?.retries?);
+    let failures = state.health.as_ref()?.failing_streak?;
+    let allowed = reported.config.as_ref()?.healthcheck.as_ref()?.retries?;
     failed_check(state).filter(|_| failures >= allowed)
 }
 

@@ -30,13 +30,17 @@ const EXIT_PAUSE: Duration = Duration::from_millis(20);
 /// Streams the logs of a container, given Docker's ID.
 pub(crate) fn logs(docker: &bollard::Docker, external_id: &str, options: &LogOptions) -> BoxStream<'static, Result<Bytes, Error>> {
     // bollard's stream type borrows the client, so the client moves into the stream.
-    let (docker, external_id, query) = (docker.clone(), external_id.to_owned(), query(options));
+    let docker = docker.clone();
+    let external_id = external_id.to_owned();
+    let query = query(options);
     bounded(options, stream::once(async move { raw(docker.logs(&external_id, Some(query))).boxed() }).flatten().boxed())
 }
 
 /// Streams the logs of a swarm task on any node.
 pub(crate) fn task_logs(docker: &bollard::Docker, task: &str, options: &LogOptions) -> BoxStream<'static, Result<Bytes, Error>> {
-    let (docker, task, query) = (docker.clone(), task.to_owned(), query(options));
+    let docker = docker.clone();
+    let task = task.to_owned();
+    let query = query(options);
     bounded(options, stream::once(async move { raw(docker.task_logs(&task, Some(query))).boxed() }).flatten().boxed())
 }
 

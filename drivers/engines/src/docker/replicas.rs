@@ -70,7 +70,8 @@ impl Replica {
     /// Converts an inspection. `host` stands for a port that is published on all addresses, and `now` is the engine's time.
     pub(crate) fn of(reported: ContainerInspectResponse, host: &str, now: Option<Timestamp>) -> Option<Self> {
         let labels = reported.config.as_ref()?.labels.as_ref()?;
-        let (count, index) = (count(labels), labels.get(mark::REPLICA).and_then(|index| index.parse().ok()).unwrap_or(0));
+        let count = count(labels);
+        let index = labels.get(mark::REPLICA).and_then(|index| index.parse().ok()).unwrap_or(0);
         let serving = count.map(|_| serving(&reported, host, now));
         let started = reported.state.as_ref().and_then(|state| state.started_at.as_ref()?.parse::<Timestamp>().ok());
         let is_restarting = reported.state.as_ref().is_some_and(|state| state.status == Some(DockerStatus::RESTARTING));
@@ -128,14 +129,16 @@ pub(crate) fn combine(mut replicas: Vec<Replica>) -> Option<ObservedContainer> {
     replicas.dedup_by_key(|replica| replica.index);
     replicas.truncate(usize::try_from(MAX_REPLICAS).ok()?);
     // Labels cannot change, so after scaling they do not tell how many there should be.
-    let (count, existing) = (u32::try_from(replicas.len()).ok()?, replicas.iter().filter(|replica| !replica.is_staged).count());
+    let count = u32::try_from(replicas.len()).ok()?;
+    let existing = replicas.iter().filter(|replica| !replica.is_staged).count();
     let mut combined = ObservedContainer { replicas: existing.try_into().ok(), ..replicas.first()?.observed.clone() };
     if count == 1 {
         return Some(combined);
     }
     let all =
         Vec::from_iter(replicas.into_iter().map(|replica| ObservedContainer { serving: Some(replica.serving()), ..replica.observed }));
-    let (parts, has) = (|| all.iter().filter_map(|one| one.serving.as_ref()), |status| all.iter().any(|one| one.status == status));
+    let parts = || all.iter().filter_map(|one| one.serving.as_ref());
+    let has = |status| all.iter().any(|one| one.status == status);
     let running = parts().map(|part| part.running).sum();
     let severity = |one: &&ObservedContainer| one.serving.as_ref().map(|serving| (serving.running == 0, serving.health));
     let reason = all.iter().rev().filter(|one| one.reason.is_some()).max_by_key(severity).and_then(|one| one.reason.as_deref());

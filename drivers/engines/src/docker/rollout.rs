@@ -23,7 +23,8 @@ use super::{
 const MAX_RESTARTS: i64 = 3;
 
 fn phase(replica: &Replica, spec: &ContainerSpec, now: Option<Timestamp>) -> Phase {
-    let (serving, observed) = (replica.serving(), &replica.observed);
+    let serving = replica.serving();
+    let observed = &replica.observed;
     let has_settled = replica.started.and_then(|started| started.checked_add(SETTLE).ok()).zip(now).is_some_and(|(due, now)| now >= due);
     let is_job = spec.ports.is_empty() && spec.health_check.is_none() && spec.replicas.is_none();
     match (observed.status, serving.health.map(|_| serving.health())) {
@@ -44,7 +45,8 @@ pub(super) async fn step(
     rollout: Rollout,
     network: Option<&str>,
 ) -> Result<Converging, Error> {
-    let (now, count) = (client.now().await?, desired.spec.replica_count());
+    let now = client.now().await?;
+    let count = desired.spec.replica_count();
     let all = containers::owned_replicas(client, mark.cluster, desired.id).await?;
     let instances = Vec::from_iter(all.iter().map(|replica| Instance {
         index: replica.index,
@@ -57,7 +59,9 @@ pub(super) async fn step(
         return replicas::combine(all).map(|observed| Converging::Done(Box::new(observed))).ok_or_else(|| containers::gone(desired.id, 0));
     };
     let find = |is_staged| all.iter().find(|one| one.index == index && one.is_staged == is_staged).ok_or_else(|| replicas::missing(index));
-    let (replica, staged, number) = (find(false), find(true), index.saturating_add(1));
+    let replica = find(false);
+    let staged = find(true);
+    let number = index.saturating_add(1);
     match action {
         Action::Stage => {
             let is_new_version = !rollout.is_proven && !rollout.only_heals && instances.iter().all(|one| !one.is_current);
@@ -99,7 +103,8 @@ pub(super) async fn step(
 
 /// As at a creation, the login is checked for a new version even if the engine has its image.
 async fn fetch_image(client: &Client, spec: &ContainerSpec, is_new_version: bool) -> Result<(), Error> {
-    let (docker, image) = (client.docker()?, spec::image(&spec.image)?);
+    let docker = client.docker()?;
+    let image = spec::image(&spec.image)?;
     if images::exists(&docker, &image).await? && !(is_new_version && spec.registry.is_some()) {
         return Ok(());
     }

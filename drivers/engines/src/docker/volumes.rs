@@ -80,7 +80,8 @@ pub(super) async fn add_declared(
     predecessor: Option<&str>,
     body: &mut ContainerCreateBody,
 ) -> Result<(), Error> {
-    let (docker, host) = (client.docker()?, body.host_config.get_or_insert_default());
+    let docker = client.docker()?;
+    let host = body.host_config.get_or_insert_default();
     host.volumes_from = predecessor.map(|predecessor| vec![predecessor.to_owned()]);
     let paths = images::volume_paths(&docker, body.image.as_deref().unwrap_or_default()).await?.unwrap_or_default();
     let mounts = host.mounts.get_or_insert_default();

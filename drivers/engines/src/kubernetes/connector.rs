@@ -80,7 +80,8 @@ mod tests {
                 DesiredCluster { id, tunnel: Some(Tunnel { cluster: id, dialer: Arc::new(Closed) }), ..DesiredCluster::default() };
             connector.client("https://10.0.0.2:6443", &cluster).unwrap()
         };
-        let (first, second) = (client(1), client(2));
+        let first = client(1);
+        let second = client(2);
         assert!(!Arc::ptr_eq(&first, &second) && Arc::ptr_eq(&first, &client(1)));
     }
 

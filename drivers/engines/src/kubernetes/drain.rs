@@ -76,7 +76,8 @@ pub async fn drain(client: &Client, mark: &Mark, requests: &[NodeDrain]) -> Resu
     let evictions: Vec<_> = requests.iter().map(|request| evict_all(client, mark, request)).collect();
     let mut remaining: Vec<_> = stream::iter(evictions).buffered(CONCURRENCY).try_concat().await?;
     remaining.sort();
-    let (mut volume, mut balanced) = (None, Vec::new());
+    let mut volume = None;
+    let mut balanced = Vec::new();
     for item in remaining {
         match item {
             Remaining::Refused(reason) | Remaining::Terminating(reason) => return Ok(Drain::Waiting(reason)),

@@ -229,13 +229,15 @@ impl Engine for KubernetesEngine {
     }
 
     async fn pod_execute(&self, _mark: &Mark, name: &WorkloadName, container: Option<&str>, command: &str) -> Result<Execution, Error> {
-        let (command, pod_container) = (command.to_owned(), container.map(str::to_owned));
+        let command = command.to_owned();
+        let pod_container = container.map(str::to_owned);
         let request = SessionOpen { command, pod_container, no_input: true, ..SessionOpen::default() };
         self.pod_session(name, &request).await.map(output::into_execution)
     }
 
     async fn pod_session(&self, name: &WorkloadName, request: &SessionOpen) -> Result<Session, Error> {
-        let (server_name, words) = (self.server_name(name)?, docker::split_command(&request.command)?);
+        let server_name = self.server_name(name)?;
+        let words = docker::split_command(&request.command)?;
         with_timeout(limit::OPEN, "start the command", session::open(&self.client, &server_name, request, &words)).await
     }
 }

@@ -81,7 +81,8 @@ async fn driving<T>(connection: &mut Fuse<BoxFuture<'static, ()>>, work: impl Fu
 impl Etcd<'_> {
     async fn call(&self, path: &str, request: &Value) -> Result<Messages, Error> {
         let pods: Api<Pod> = Api::namespaced(self.api.with_current_caller()?, "kube-system");
-        let (pod, tls) = (format!("etcd-{}", self.master), TlsConnector::from(Arc::new(transport::config(self.access)?)));
+        let pod = format!("etcd-{}", self.master);
+        let tls = TlsConnector::from(Arc::new(transport::config(self.access)?));
         let connect = async {
             let mut forward =
                 Forward(pods.portforward(&pod, &[CLIENT_PORT]).await.map_err(|error| failed(Error::from(CallError::from(error))))?);

@@ -69,7 +69,8 @@ fn current_server(text: &str, directory: &Path) -> Result<Server, String> {
     if cluster.insecure_skip_tls_verify == Some(true) {
         return Err("insecure-skip-tls-verify asks not to check the server's certificate; set certificate-authority instead".to_owned());
     }
-    let (data, path) = (cluster.certificate_authority_data.as_deref(), cluster.certificate_authority.as_deref());
+    let data = cluster.certificate_authority_data.as_deref();
+    let path = cluster.certificate_authority.as_deref();
     let authority = read_pem("certificate-authority", (data, path), directory, pem::certificates)?;
 
     let user = non_empty(context.user.as_deref()).map(|name| (name, file.auth_infos.iter().find(|entry| entry.name == name)));

@@ -48,7 +48,8 @@ impl Usage {
             self.check(path)?;
             let mut input = &chunk[..];
             while let Some((item, size)) = selector.next_item(&mut input)? {
-                (self.items, self.selected) = (self.items + 1, self.selected + size);
+                self.items = self.items + 1;
+                self.selected = self.selected + size;
                 self.check(path)?;
                 visit(&item);
             }
@@ -96,12 +97,18 @@ pub async fn list_all<T>(
     fields: Fields,
     mut convert: impl FnMut(&Value) -> Option<T>,
 ) -> Result<Vec<T>, CallError> {
-    let (mut items, mut usage, mut next, mut attempt) = (Vec::new(), Usage::default(), String::new(), 1);
+    let mut items = Vec::new();
+    let mut usage = Usage::default();
+    let mut next = String::new();
+    let mut attempt = 1;
     loop {
         let page = format!("{path}limit={PAGE_SIZE}{next}");
         match usage.read(client, &page, Selector::new(fields, PAGE), |item| items.extend(convert(item))).await {
             Err(failure) if failure.is(410) && attempt < MAX_RELISTS => {
-                (items, usage, next, attempt) = (Vec::new(), Usage::default(), String::new(), attempt + 1);
+                items = Vec::new();
+                usage = Usage::default();
+                next = String::new();
+                attempt = attempt + 1;
             }
             page => match text(&page?, "/metadata/continue") {
                 Some(more) => next = format!("&continue={}", encoded(more)),

@@ -203,7 +203,8 @@ fn service(object: &Value) -> StatusFields {
 
 fn controller(object: &Value) -> StatusFields {
     let number = |pointer: &str| object.pointer(pointer).and_then(Value::as_u64).and_then(|number| u32::try_from(number).ok());
-    let (wanted, ready) = (number("/spec/replicas").unwrap_or(1), number("/status/readyReplicas").unwrap_or_default());
+    let wanted = number("/spec/replicas").unwrap_or(1);
+    let ready = number("/status/readyReplicas").unwrap_or_default();
     let replicas = number("/status/replicas").unwrap_or_default();
     let failing = list(object, "/status/conditions").iter().find(|condition| text(condition, "/type") == Some("ReplicaFailure"));
     let reached = ready >= wanted && replicas == wanted;

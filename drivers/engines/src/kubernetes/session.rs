@@ -86,7 +86,8 @@ pub(super) async fn open(client: &Client, name: &WorkloadName, request: &Session
     if !runs {
         return Err(Error::State(format!("the container {container} of the {name} is not running")).into());
     }
-    let (stdin, tty) = (!request.no_input, request.terminal.is_some());
+    let stdin = !request.no_input;
+    let tty = request.terminal.is_some();
     let mut path = format!("{}/exec?container={}", object::path(name), encoded(&container));
     path += &format!("&stdin={stdin}&stdout=true&stderr={}&tty={tty}", !tty);
     path.extend(words.iter().map(|word| format!("&command={}", encoded(word))));
@@ -104,7 +105,8 @@ pub(super) async fn open(client: &Client, name: &WorkloadName, request: &Session
 async fn attach(connection: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, has_stdin: bool, can_close: bool) -> Session {
     let limits = WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE_BYTES)).max_frame_size(Some(MAX_MESSAGE_BYTES));
     let (sink, source) = WebSocketStream::from_raw_socket(connection, Role::Client, Some(limits)).await.split();
-    let ((messages, queue), (report, status)) = (mpsc::channel(1), oneshot::channel());
+    let (messages, queue) = mpsc::channel(1);
+    let (report, status) = oneshot::channel();
     // A sender stays here, so that the pings go on after the input is dropped.
     let state = (source, send_input(sink, queue, can_close).boxed().fuse(), report, messages.clone());
     let output = stream::try_unfold(state, |(mut source, mut sending, report, kept)| async move {

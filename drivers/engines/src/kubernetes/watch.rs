@@ -192,7 +192,8 @@ impl Watcher {
     async fn open(&mut self, version: &str) -> Result<(), CallError> {
         sleep_until(self.reopen_at).await;
         self.reopen_at = Instant::now() + REOPEN_PAUSE;
-        let (path, version) = (self.kind.path(self.cluster), encoded(version));
+        let path = self.kind.path(self.cluster);
+        let version = encoded(version);
         let path = format!("{path}watch=true&allowWatchBookmarks=true&timeoutSeconds={WATCH_TIMEOUT_S}&resourceVersion={version}");
         let body = self.client.stream(Sharing::Multiplexed, &path).await?;
         self.events = Some(Events { body, selector: Selector::new(FIELDS, Layout::Stream), unread: Bytes::new(), received: 0 });

@@ -83,7 +83,8 @@ fn count_restarts<'a>(service: &'a ObservedService, container: &mut ObservedCont
     let reason = format!("{}; restarting after exit status {}", worst.summary(), exit_code(worst.ended)?);
     container.reason =
         Some(if service.count() > 1 { replicas::shortfall(serving.running, service.count(), Some(&reason)) } else { reason });
-    (container.status, container.exit_code) = (ContainerStatus::Running, None);
+    container.status = ContainerStatus::Running;
+    container.exit_code = None;
     Some(worst.ended)
 }
 
@@ -103,7 +104,8 @@ pub(super) async fn explain(
     mut all: Vec<(ObservedService, ObservedContainer)>,
 ) -> Result<Vec<ObservedContainer>, Error> {
     let has_restarts = all.iter().any(|(service, _)| restarted(service).next().is_some());
-    let (now, mut inspections) = (if has_restarts { manager.now().await? } else { None }, Vec::new());
+    let now = if has_restarts { manager.now().await? } else { None };
+    let mut inspections = Vec::new();
     for (service, container) in &mut all {
         let is_checked = service.service.spec.as_ref().and_then(spec::health_check).is_some();
         let Some(task) = count_restarts(service, container, now).filter(|task| is_checked || exit_code(task) == Some(KILLED)) else {

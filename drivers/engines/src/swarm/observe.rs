@@ -65,7 +65,8 @@ impl ObservedService {
     /// Pairs a service with its tasks in `tasks`.
     pub(super) fn of(service: Service, tasks: &[Task]) -> Self {
         let mut observed = Self { service, task: None, tasks: Vec::new(), histories: Vec::new() };
-        let (count, mut slots) = (usize::try_from(observed.count()).unwrap_or(1), BTreeMap::<_, Vec<&Task>>::new());
+        let count = usize::try_from(observed.count()).unwrap_or(1);
+        let mut slots = BTreeMap::<_, Vec<&Task>>::new();
         let tasks = Vec::from_iter(tasks.iter().filter(|task| task.service_id == observed.service.id));
         // Scaling down leaves the ended tasks of the removed slots.
         let kept = tasks.iter().filter(|task| task.desired_state.is_some_and(|state| state <= State::RUNNING));
@@ -145,7 +146,8 @@ impl ObservedService {
         let ports = || spec.and_then(|spec| spec.endpoint_spec.as_ref()?.ports.as_ref()).into_iter().flatten().take(MAX_PORTS);
         let endpoints = running.iter().flat_map(|task| {
             ports().filter_map(|port| {
-                let (udp, node) = (port.protocol == Some(Protocol::UDP), task.node_id.clone()?);
+                let udp = port.protocol == Some(Protocol::UDP);
+                let node = task.node_id.clone()?;
                 Some(Endpoint { port: port.published_port?.try_into().ok()?, udp, host: String::new(), node })
             })
         });
@@ -179,7 +181,8 @@ impl ObservedService {
             observed.serving.as_ref().map(|serving| serving.running).filter(|running| (1..self.count()).contains(running))
         {
             let reason = replicas::shortfall(running, self.count(), observed.reason.as_deref());
-            (observed.status, observed.reason) = (ContainerStatus::Running, Some(reason));
+            observed.status = ContainerStatus::Running;
+            observed.reason = Some(reason);
         }
         observed.exit_code = self.exit_code().filter(|_| observed.status == ContainerStatus::Stopped && self.replicas() > 0);
         Some(observed)
@@ -239,7 +242,8 @@ pub(super) fn engine(reported: SystemInfo, nodes: Vec<Node>) -> ObservedEngine {
 }
 
 fn node(reported: Node) -> Option<ObservedNode> {
-    let (desired, status) = (reported.spec.unwrap_or_default(), reported.status.unwrap_or_default());
+    let desired = reported.spec.unwrap_or_default();
+    let status = reported.status.unwrap_or_default();
     let description = reported.description.unwrap_or_default();
     let resources = description.resources.unwrap_or_default();
     let processors = resources.nano_cpus.unwrap_or(0) / 1_000_000_000;

@@ -69,7 +69,8 @@ async fn check(
     if is_unfinished && !down.is_empty() && !rollout.is_proven {
         return Err(Error::State("a replica of an earlier update is not running; roll back first".to_owned()));
     }
-    let (engine, image) = (client.docker()?, docker::spec::image(&desired.spec.image)?);
+    let engine = client.docker()?;
+    let image = docker::spec::image(&desired.spec.image)?;
     if image != old_image && !rollout.is_proven && !images::exists(&engine, &image).await? {
         images::check_access(&engine, &image, desired.spec.registry.as_ref()).await.map_err(|error| Error::Refused(error.to_string()))?;
     }
@@ -83,10 +84,13 @@ fn target(observed: &ObservedService, mark: &Mark, desired: &DesiredContainer, c
         let keeps_tasks = version(template(observed)) == desired.spec.version;
         network::attach(&mut service, old.target, if keeps_tasks { old.aliases } else { docker::spec::aliases(&desired.spec.name) });
     }
-    let (old, new) = (template(observed).cloned().unwrap_or_default(), service.task_template.get_or_insert_default());
+    let old = template(observed).cloned().unwrap_or_default();
+    let new = service.task_template.get_or_insert_default();
     // The swarm replaces a task for any difference, so the marks stay those of the creation. A rollback then spares the old tasks.
-    (new.placement, new.force_update) = (old.placement, old.force_update);
-    let (old, new) = (old.container_spec.unwrap_or_default(), new.container_spec.get_or_insert_default());
+    new.placement = old.placement;
+    new.force_update = old.force_update;
+    let old = old.container_spec.unwrap_or_default();
+    let new = new.container_spec.get_or_insert_default();
     let kept = old.labels.into_iter().flatten().filter(|(key, _)| key != mark::VERSION);
     new.labels = Some(kept.chain(new.labels.take().and_then(|mut labels| labels.remove_entry(mark::VERSION))).collect());
     new.mounts = old.mounts;

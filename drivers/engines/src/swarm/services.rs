@@ -162,7 +162,8 @@ pub(super) fn check_epoch(observed: &ObservedService, container: &ObservedContai
     if observed.epoch() <= mark.epoch {
         return Ok(());
     }
-    let (id, epoch) = (container.id, observed.epoch());
+    let id = container.id;
+    let epoch = observed.epoch();
     Err(Error::Refused(format!("the container {id} was changed under the epoch {epoch}, which is newer than {}", mark.epoch)))
 }
 
@@ -322,7 +323,8 @@ mod tests {
             assert_eq!(next(&observed, &mark, change), what, "{change:?} {observed:?}");
             assert_eq!(check_epoch(&observed, &container, &mark).is_ok(), observed.epoch() <= 7);
         }
-        let (other, running) = (Mark { operation: uuid::Uuid::from_u128(2).into(), ..mark }, observed(1, Some("running"), 7));
+        let other = Mark { operation: uuid::Uuid::from_u128(2).into(), ..mark };
+        let running = observed(1, Some("running"), 7);
         assert_eq!(next(&running, &other, Change::Reboot), Next::Request, "one restart is not the next one");
     }
 }

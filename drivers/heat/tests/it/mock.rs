@@ -138,7 +138,8 @@ async fn made(provisioner: &dyn Provisioner, desired: &DesiredCluster, operation
 #[tokio::test]
 async fn cluster_is_created_once() {
     let cloud = Cloud::new().await;
-    let (one, other) = (DesiredCluster { groups: Vec::new(), ..desired(1) }, desired(2));
+    let one = DesiredCluster { groups: Vec::new(), ..desired(1) };
+    let other = desired(2);
     contract::provisioner(&cloud.member(password()), [&one, &other], "busybox", 1 << 40).await.unwrap();
     assert_eq!((cloud.stacks(&one).1, cloud.stacks(&other).1), (0, 0));
 }
@@ -160,7 +161,8 @@ async fn node_groups_are_added_to_and_removed_from_the_stack() {
 #[tokio::test]
 async fn upgrade_changes_only_the_current_groups() {
     let cloud = Cloud::new().await;
-    let (provisioner, mut desired) = (cloud.provisioner(), desired(1));
+    let provisioner = cloud.provisioner();
+    let mut desired = desired(1);
     let pool = NodeGroup { serial: 7, name: "pool".to_owned(), node_count: 2, image_id: Some("own".to_owned()), ..NodeGroup::default() };
     made(&*provisioner, &desired, 1).await.unwrap();
     desired.groups.push(pool);
@@ -238,7 +240,8 @@ async fn ca_rotation_advances_by_phase_across_owners() {
     // Each owner dies in the middle of its call, if it does not end before that.
     let mut phases = vec![told("rotation").0];
     for moment in 0..600 {
-        let (owner, mark) = (cloud.provisioner(), mark(&desired, moment, 2));
+        let owner = cloud.provisioner();
+        let mark = mark(&desired, moment, 2);
         let call = tokio::time::timeout(Duration::from_millis(moment * 3), owner.credentials().unwrap().rotate(&mark, &desired, 1)).await;
         let (phase, made) = told("rotation");
         assert_eq!(made, 3, "no machine is made for it");
@@ -256,7 +259,8 @@ async fn ca_rotation_advances_by_phase_across_owners() {
 #[tokio::test]
 async fn stalled_rotation_reports_why_and_restarts() {
     let cloud = Cloud::new().await;
-    let (provisioner, mut desired) = (cloud.provisioner(), desired(1));
+    let provisioner = cloud.provisioner();
+    let mut desired = desired(1);
     desired.template.tls_disabled = false;
     let (before, during, new) = authorities(&desired);
     desired.authorities = before;
@@ -265,7 +269,8 @@ async fn stalled_rotation_reports_why_and_restarts() {
     assert_eq!(nothing.class(), Class::Refused, "there is none to come");
     desired.authorities = during;
     cloud.backend.play(Script { stack_failed: 100, ..Script::default() });
-    let (first, again) = (mark(&desired, 1, 3), mark(&desired, 1, 4));
+    let first = mark(&desired, 1, 3);
+    let again = mark(&desired, 1, 4);
     let error = settled(|| provisioner.credentials().unwrap().rotate(&first, &desired, 1)).await.unwrap_err();
     assert!(error.class() == Class::Refused && error.to_string().starts_with("Resource UPDATE failed: "), "{error}");
     cloud.backend.play(Script::default());
@@ -278,7 +283,9 @@ async fn stalled_rotation_reports_why_and_restarts() {
 #[tokio::test]
 async fn two_members_and_a_lost_response_create_one_stack() {
     let cloud = Cloud::with(Script { lost: 100, ..Script::default() }).await;
-    let (one, other, desired) = (cloud.provisioner(), cloud.provisioner(), desired(1));
+    let one = cloud.provisioner();
+    let other = cloud.provisioner();
+    let desired = desired(1);
     let error = one.create(&mark(&desired, 1, 1), &desired).await.unwrap_err();
     assert_eq!(error.class(), Class::Timeout);
     cloud.backend.play(Script::default());
@@ -293,7 +300,8 @@ async fn two_members_and_a_lost_response_create_one_stack() {
 #[tokio::test]
 async fn failed_stack_reports_why_and_the_next_operation_resumes_it() {
     let cloud = Cloud::with(Script { stack_failed: 100, ..Script::default() }).await;
-    let (provisioner, desired) = (cloud.provisioner(), desired(1));
+    let provisioner = cloud.provisioner();
+    let desired = desired(1);
     let failed = made(&*provisioner, &desired, 1).await.unwrap();
     let Phase::Failed(reason) = &failed.phase else { panic!("it is {failed:?}") };
     assert!(reason.starts_with("Resource CREATE failed: ") && reason.contains("No valid host"), "{reason}");
@@ -323,7 +331,8 @@ async fn failed_stack_reports_why_and_the_next_operation_resumes_it() {
 async fn expired_token_is_renewed_once_for_all_calls() {
     let cloud = Cloud::new().await;
     let application = Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(SECRET) };
-    let (provisioner, desired) = (cloud.member(application).provisioner(&desired(1)).unwrap(), desired(1));
+    let provisioner = cloud.member(application).provisioner(&desired(1)).unwrap();
+    let desired = desired(1);
     let observation = || futures::future::join_all((0..10).map(|_| provisioner.look(&desired)));
     assert!(observation().await.into_iter().all(|look| look == Ok(None)));
     let issued = || cloud.backend.look(|world, _| world.cloud.identity.issued());
@@ -352,7 +361,8 @@ async fn auth_failure_is_reported_without_secrets() {
 #[tokio::test]
 async fn a_foreign_stack_of_our_name_is_left_alone() {
     let cloud = Cloud::new().await;
-    let (provisioner, desired) = (cloud.provisioner(), desired(1));
+    let provisioner = cloud.provisioner();
+    let desired = desired(1);
     made(&*provisioner, &desired, 1).await.unwrap();
     cloud.backend.meddle(|world| world.cloud.retag("jeroboam.cluster=somebody"));
     assert_eq!(provisioner.look(&desired).await.unwrap(), None);
@@ -386,7 +396,8 @@ async fn every_stack_with_a_tag_is_listed_however_many_there_are() {
 #[tokio::test]
 async fn broken_node_and_busy_stack_are_reported() {
     let cloud = Cloud::new().await;
-    let (provisioner, desired) = (cloud.provisioner(), desired(1));
+    let provisioner = cloud.provisioner();
+    let desired = desired(1);
     made(&*provisioner, &desired, 1).await.unwrap();
     let nodes = provisioner.list_nodes(&desired).await.unwrap().unwrap();
     let broken = nodes.iter().find(|node| !node.master).unwrap().clone();
@@ -417,7 +428,8 @@ async fn broken_node_and_busy_stack_are_reported() {
 #[tokio::test]
 async fn next_upgrade_drops_images_of_removed_nodes() {
     let cloud = Cloud::new().await;
-    let (provisioner, desired) = (cloud.provisioner(), desired(1));
+    let provisioner = cloud.provisioner();
+    let desired = desired(1);
     made(&*provisioner, &desired, 1).await.unwrap();
     let to = TemplateSpec { image_id: "next".to_owned(), ..desired.template.clone() };
     let mark = mark(&desired, 1, 2);
@@ -458,7 +470,8 @@ async fn master_keeps_its_image_if_a_rebuild_would_lose_state() {
 #[tokio::test]
 async fn a_stack_whose_last_update_failed_is_healed_all_the_same() {
     let cloud = Cloud::new().await;
-    let (provisioner, mut desired) = (cloud.provisioner(), desired(1));
+    let provisioner = cloud.provisioner();
+    let mut desired = desired(1);
     made(&*provisioner, &desired, 1).await.unwrap();
     cloud.backend.play(Script { stack_failed: 100, ..Script::default() });
     desired.groups[1].node_count = 3;
@@ -483,7 +496,8 @@ async fn a_stack_with_an_invalid_address_is_not_contacted_but_can_be_deleted() {
     let region = Some("RegionOne".to_owned());
     let heat = heat::Settings { auth_url: cloud.backend.identity(), region, api_cidr: "10.9.0.0/24".to_owned(), ..somewhere() };
     let registry = drivers::registry(&Settings { heat: Some(heat), ..Settings::default() }).unwrap();
-    let (provisioner, desired) = (registry.provisioner(&desired(1)).unwrap(), desired(1));
+    let provisioner = registry.provisioner(&desired(1)).unwrap();
+    let desired = desired(1);
     let created = made(&*provisioner, &desired, 1).await.unwrap();
     let refused = registry.connect(&desired, &created).map(drop).unwrap_err();
     assert!(refused.to_string().contains("the stack's api_address \"tcp://127.0.0.1:"), "{refused}");
@@ -512,7 +526,8 @@ async fn unreachable_cloud_is_reported() {
 #[tokio::test]
 async fn a_removal_never_takes_a_group_below_its_size() {
     let cloud = Cloud::new().await;
-    let (provisioner, desired) = (cloud.provisioner(), desired(90));
+    let provisioner = cloud.provisioner();
+    let desired = desired(90);
     made(&*provisioner, &desired, 1).await.unwrap();
     let workers = async || {
         let nodes = provisioner.list_nodes(&desired).await.unwrap().unwrap().into_iter();
@@ -528,12 +543,14 @@ async fn a_removal_never_takes_a_group_below_its_size() {
 #[tokio::test]
 async fn servers_are_deleted_in_nova_before_heat_removes_them() {
     let cloud = Cloud::new().await;
-    let (provisioner, desired) = (cloud.provisioner(), desired(1));
+    let provisioner = cloud.provisioner();
+    let desired = desired(1);
     made(&*provisioner, &desired, 1).await.unwrap();
     let worker = provisioner.list_nodes(&desired).await.unwrap().unwrap().pop().unwrap().external_id;
     let state =
         || cloud.backend.look(|world, _| (world.cloud.deleted_servers.len(), world.cloud.stacks()[&desired.id.to_string()][0].status()));
-    let (replace, delete) = (mark(&desired, 1, 2), mark(&desired, 1, 3));
+    let replace = mark(&desired, 1, 2);
+    let delete = mark(&desired, 1, 3);
     provisioner.edit_nodes(&replace, &desired, NodeEdit::Replace(&worker)).await.unwrap();
     assert_eq!(state(), (1, "CREATE_COMPLETE".to_owned()));
     let nodes = provisioner.list_nodes(&desired).await.unwrap().unwrap();
@@ -547,7 +564,8 @@ async fn servers_are_deleted_in_nova_before_heat_removes_them() {
 #[tokio::test]
 async fn a_retired_flavor_is_an_obstacle_until_its_group_is_emptied() {
     let cloud = Cloud::new().await;
-    let (provisioner, mut desired) = (cloud.provisioner(), desired(1));
+    let provisioner = cloud.provisioner();
+    let mut desired = desired(1);
     let flavor_id = Some("gpu.large".to_owned());
     desired.groups.push(NodeGroup { serial: 7, name: "gpu".to_owned(), node_count: 1, flavor_id, ..NodeGroup::default() });
     made(&*provisioner, &desired, 1).await.unwrap();
@@ -555,8 +573,10 @@ async fn a_retired_flavor_is_an_obstacle_until_its_group_is_emptied() {
     cloud.backend.meddle(|world| world.cloud.retired_flavors.insert("gpu.large".to_owned()));
     let found = provisioner.obstacles(&desired).await.unwrap();
     assert!(found.len() == 1 && found[0].group.as_deref() == Some("gpu") && found[0].reason.contains("nodegroup delete"), "{found:?}");
-    (desired.groups[2].node_count, desired.groups[2].status) = (0, Status::DeleteInProgress.into());
-    let (removal, node) = (mark(&desired, 1, 2), [provisioner.list_nodes(&desired).await.unwrap().unwrap().pop().unwrap().external_id]);
+    desired.groups[2].node_count = 0;
+    desired.groups[2].status = Status::DeleteInProgress.into();
+    let removal = mark(&desired, 1, 2);
+    let node = [provisioner.list_nodes(&desired).await.unwrap().unwrap().pop().unwrap().external_id];
     settled(|| provisioner.edit_nodes(&removal, &desired, NodeEdit::Remove(&node))).await.unwrap();
     assert_eq!(provisioner.obstacles(&desired).await.unwrap(), []);
 }
@@ -564,7 +584,8 @@ async fn a_retired_flavor_is_an_obstacle_until_its_group_is_emptied() {
 #[tokio::test]
 async fn a_deletion_that_interrupts_an_update_deletes_the_servers_too() {
     let cloud = Cloud::new().await;
-    let (provisioner, mut desired) = (cloud.provisioner(), desired(1));
+    let provisioner = cloud.provisioner();
+    let mut desired = desired(1);
     made(&*provisioner, &desired, 1).await.unwrap();
     let hour = Duration::from_secs(3600);
     cloud.backend.play(Script { stack: (hour, hour), ..Script::default() });
@@ -578,7 +599,8 @@ async fn a_deletion_that_interrupts_an_update_deletes_the_servers_too() {
 
 #[tokio::test]
 async fn a_failed_api_load_balancer_is_deleted_with_its_parts_before_the_stack() {
-    let (cloud, mut cluster) = (Cloud { backend: Backend::start_cloud().await.unwrap() }, desired(1));
+    let cloud = Cloud { backend: Backend::start_cloud().await.unwrap() };
+    let mut cluster = desired(1);
     let provisioner = cloud.provisioner();
     made(&*provisioner, &cluster, 1).await.unwrap();
     cluster.spec.master_lb_enabled = true;

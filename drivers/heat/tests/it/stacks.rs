@@ -245,7 +245,8 @@ async fn pooled(cloud: &Cloud, desired: &mut DesiredCluster) {
 
     let text = |text: &str| text.to_owned();
     let trust = Trust { auth_url: text("http://k/v3"), trustee_user_id: text("u"), trustee_password: text("pw"), trust_id: text("second") };
-    let (told, install_trust) = (DesiredCluster { trust: Some(trust), ..desired.clone() }, mark(desired, 5));
+    let told = DesiredCluster { trust: Some(trust), ..desired.clone() };
+    let install_trust = mark(desired, 5);
     cloud
         .settled(desired, Boot::Well, async || cloud.provisioner.credentials().unwrap().install_trust(&install_trust, &told).await)
         .await
@@ -257,7 +258,8 @@ async fn pooled(cloud: &Cloud, desired: &mut DesiredCluster) {
     }
 
     if let Some(pool) = desired.groups.last_mut() {
-        (pool.node_count, pool.status) = (0, Status::DeleteInProgress.into());
+        pool.node_count = 0;
+        pool.status = Status::DeleteInProgress.into();
     }
     let remove = mark(desired, 6);
     cloud.settled(desired, Boot::Well, async || cloud.provisioner.update(&remove, desired).await).await.unwrap();
@@ -266,7 +268,8 @@ async fn pooled(cloud: &Cloud, desired: &mut DesiredCluster) {
 
 /// All nodes get the new CA and a signal token without being rebuilt.
 async fn turned(cloud: &Cloud, desired: &DesiredCluster) {
-    let (before, rotation) = (cloud.minions(desired).await, mark(desired, 7));
+    let before = cloud.minions(desired).await;
+    let rotation = mark(desired, 7);
     cloud
         .settled(desired, Boot::Well, async || cloud.provisioner.credentials().unwrap().rotate(&rotation, desired, 1).await)
         .await
@@ -285,7 +288,8 @@ async fn turned(cloud: &Cloud, desired: &DesiredCluster) {
 async fn renewed(cloud: &Cloud, desired: &DesiredCluster) {
     let to = TemplateSpec { image_id: "no-distro".to_owned(), ..desired.template.clone() };
     let found: Value = cloud.session.get(Target::GLANCE, &format!("/images?name={}", to.image_id)).await.unwrap();
-    let (before, mut images) = (cloud.minions(desired).await, cloud.images(desired).await);
+    let before = cloud.minions(desired).await;
+    let mut images = cloud.images(desired).await;
     let named: Vec<String> = before.iter().take(1).cloned().collect();
     let old = images.insert(named[0].clone(), found["images"][0]["id"].clone()).unwrap();
     assert_ne!(images[&named[0]], old);
@@ -310,7 +314,8 @@ async fn renewed(cloud: &Cloud, desired: &DesiredCluster) {
 /// An upgrade adds a Kubernetes worker with the new image, then removes the named one, and rebuilds no server.
 async fn replaced_by_upgrade(cloud: &Cloud, desired: &DesiredCluster) {
     let to = TemplateSpec { image_id: "no-distro".to_owned(), ..desired.template.clone() };
-    let (mut before, upgrade) = (cloud.images(desired).await, mark(desired, 8));
+    let mut before = cloud.images(desired).await;
+    let upgrade = mark(desired, 8);
     let named: Vec<String> = cloud.minions(desired).await.into_iter().take(1).collect();
     cloud
         .settled(desired, Boot::Well, async || cloud.provisioner.edit_nodes(&upgrade, desired, NodeEdit::Surge(&to, &named)).await)
@@ -357,7 +362,8 @@ async fn unburdened(cloud: &Cloud, desired: &DesiredCluster, balancer: &Balancer
 /// Bare metal nodes get bare metal ports and a config drive. Nova's fake hypervisor stands in for Ironic.
 async fn bare(cloud: &Cloud) {
     let mut desired = desired("swarm", 6);
-    (desired.template.server_type, desired.spec.docker_volume_size) = ("bm".to_owned(), None);
+    desired.template.server_type = "bm".to_owned();
+    desired.spec.docker_volume_size = None;
     assert_eq!(cloud.made(&desired, 1, Boot::Well).await.phase, Phase::Ready);
     let servers = cloud.images(&desired).await;
     assert_eq!(servers.len(), 2);
@@ -377,7 +383,8 @@ async fn kept(cloud: &Cloud, desired: &DesiredCluster) {
     let spec = Spec { name: "lent", size: 1, volume_type: None, zone: None, marks: &BTreeMap::new() };
     let delegated = cinder::create(&cloud.session, spec).await.unwrap().id;
     let at = |path: &str| Volume { mount_path: path.to_owned(), driver: Some(CINDER.to_owned()), ..Volume::default() };
-    let (made, borrowed) = (Volume { size: Some(1), ..at("/made") }, Volume { id: Some(delegated.clone()), ..at("/lent") });
+    let made = Volume { size: Some(1), ..at("/made") };
+    let borrowed = Volume { id: Some(delegated.clone()), ..at("/lent") };
     let container = |number: u128, volumes: Vec<Volume>| DesiredContainer {
         publish_address: None,
         has_existed: false,

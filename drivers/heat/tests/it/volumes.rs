@@ -114,7 +114,8 @@ impl Cloud {
     /// The volumes that are there, each with its status and the machine that has it.
     fn there(&self) -> Vec<(String, &'static str, Option<String>)> {
         let row = |volume: &serde_json::Value| {
-            let (status, server) = (volume["status"].as_str().unwrap(), volume["attachments"][0]["server_id"].as_str());
+            let status = volume["status"].as_str().unwrap();
+            let server = volume["attachments"][0]["server_id"].as_str();
             (volume["id"].as_str().unwrap().to_owned(), &*status.to_owned().leak(), server.map(str::to_owned))
         };
         self.backend.look(|world, _| world.cloud.resources.list("volumes").iter().map(row).collect())
@@ -163,7 +164,8 @@ async fn volumes_are_created_once_and_deleted_despite_lost_responses() {
 async fn volumes_attach_to_the_node_the_engine_chooses() {
     let cloud = Cloud::new().await;
     let nodes = cloud.members[0].list_nodes(&cloud.desired).await.unwrap().unwrap();
-    let (one, other) = (&nodes[1], &nodes[2]);
+    let one = &nodes[1];
+    let other = &nodes[2];
     let container = DesiredContainer { machine: Some(one.name.clone()), ..container(7, vec![sized(1)]) };
     assert_eq!(cloud.attached(&container).await.unwrap().machine.as_ref(), Some(&one.name));
     let later = DesiredContainer { machine: Some(other.name.clone()), ..container };
@@ -199,7 +201,8 @@ async fn failed_volume_reports_why_and_retry_creates_another() {
 #[tokio::test]
 async fn existing_volume_needs_its_owner_and_is_kept() {
     let cloud = Cloud::new().await;
-    let (own, foreign) = (cloud.plant(PROJECT), cloud.plant("somebody's"));
+    let own = cloud.plant(PROJECT);
+    let foreign = cloud.plant("somebody's");
     let borrower = container(7, vec![delegated(&own), sized(1)]);
     cloud.attached(&borrower).await.unwrap();
     let made = cloud.there().into_iter().map(|(id, ..)| id).find(|id| *id != own && *id != foreign).unwrap();

@@ -131,7 +131,8 @@ impl Survey {
         for mut entry in ledger.entries().cloned() {
             let listed = self.observation.listings.get(&entry.role.kind()).ok_or_else(|| self.observation.unreadable(&entry))?;
             if let Some(found) = listed.present.values().find(|found| entry.id.is_none() && found.mark == entry.mark(&self.cluster)) {
-                (entry.id, entry.state) = (Some(found.id.clone()), if entry.state.is_live() { State::Created } else { State::Condemned });
+                entry.id = Some(found.id.clone());
+                entry.state = if entry.state.is_live() { State::Created } else { State::Condemned };
             }
             if entry.id.is_some() && matches!(self.observation.presence(&entry, u64::MAX), Presence::Unknown) {
                 return Err(self.observation.unreadable(&entry));
@@ -167,17 +168,21 @@ impl Survey {
             let [port, boot, data, _, address, extra @ ..] = Role::of_node(node).map(holder);
             let [fixed, floating] = [port, address].map(|part| part?.address.clone());
             let ipv6 = port.zip(holder(Role::Ipv6Subnet)).and_then(|(port, subnet)| port.ipv6.get(&subnet.id).cloned());
-            let (id, flavor, image) = (server.id.clone(), server.flavor.clone(), server.image.clone().or_else(|| boot?.image.clone()));
-            let (volumes, zone) = ([boot.is_some(), data.is_some()], server.zone.clone());
-            let (extra_ports, addresses) =
-                (extra.iter().rposition(Option::is_some).map_or(0, |last| last + 1), Addresses { fixed, floating, ipv6 });
+            let id = server.id.clone();
+            let flavor = server.flavor.clone();
+            let image = server.image.clone().or_else(|| boot?.image.clone());
+            let volumes = [boot.is_some(), data.is_some()];
+            let zone = server.zone.clone();
+            let extra_ports = extra.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
+            let addresses = Addresses { fixed, floating, ipv6 };
             Some((node.clone(), FoundServer { id, serial: entry.serial, flavor, image, addresses, volumes, zone, extra_ports }))
         };
         let servers: BTreeMap<_, _> = holders.iter().filter_map(describe).collect();
         let is_gone = |node: &&NodeId| !servers.contains_key(*node) && holder(Role::Port((*node).clone())).is_none();
         let gone: BTreeSet<NodeId> = items.iter().filter_map(|(entry, _)| entry.role.node()).filter(is_gone).cloned().collect();
 
-        let (mut entries, mut unused) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut unused = Vec::new();
         for (entry, resource) in &items {
             let holds = holders.get(&entry.role).is_some_and(|(holder, _)| holder.serial == entry.serial);
             let state = match entry.state {

@@ -72,7 +72,9 @@ pub struct Entry {
 
 impl Entry {
     pub(crate) fn new(serial: u64, role: Role, state: State, now_ms: u64) -> Self {
-        let (intended_ms, recorded_ms, changed_ms) = (now_ms, now_ms, now_ms);
+        let intended_ms = now_ms;
+        let recorded_ms = now_ms;
+        let changed_ms = now_ms;
         Self { serial, role, state, id: None, uses: Vec::new(), intended_ms, recorded_ms, changed_ms, is_held: false, doubt: None }
     }
 
@@ -286,7 +288,9 @@ impl Ledger {
             Change::Release(serial) => self.advance(now_ms, *serial, &[(Condemned, Condemned)]).map(|entry| entry.is_held = false),
             Change::Reinstate(serial) => {
                 self.entries.get_mut(serial).filter(|entry| entry.is_held && !self.live.contains_key(&entry.role)).map(|entry| {
-                    (entry.state, entry.is_held, entry.changed_ms) = (Ready, false, now_ms);
+                    entry.state = Ready;
+                    entry.is_held = false;
+                    entry.changed_ms = now_ms;
                     self.live.insert(entry.role.clone(), *serial);
                     self.failures.remove(&entry.role);
                 })
@@ -300,7 +304,8 @@ impl Ledger {
                 let failure = self.failures.entry(role.clone()).or_default();
                 failure.attempts = failure.attempts.saturating_add(1);
                 failure.definite = failure.definite.saturating_add(u32::from(*definite));
-                (failure.at_ms, failure.reason) = (now_ms, reason.clone());
+                failure.at_ms = now_ms;
+                failure.reason = reason.clone();
                 Some(())
             }
             Change::Retry(role) => {
@@ -315,7 +320,8 @@ impl Ledger {
         if self.live.contains_key(role) {
             return None;
         }
-        let (serial, role) = (self.next_serial, role.clone());
+        let serial = self.next_serial;
+        let role = role.clone();
         self.next_serial += 1;
         self.live.insert(role.clone(), serial);
         Some(self.entries.entry(serial).or_insert(Entry::new(serial, role, state, now_ms)))
@@ -328,7 +334,8 @@ impl Ledger {
         if from.is_live() && !to.is_live() {
             self.live.remove(&entry.role);
         }
-        (entry.state, entry.changed_ms) = (to, now_ms);
+        entry.state = to;
+        entry.changed_ms = now_ms;
         Some(entry)
     }
 }

@@ -97,7 +97,8 @@ impl<'a> Reconciler<'a> {
         };
         let services =
             actions.into_values().map(|actions| stream::iter(actions).map(perform).buffer_unordered(CONCURRENT).collect::<Vec<_>>());
-        let (mut changes, mut has_failed) = (Vec::new(), false);
+        let mut changes = Vec::new();
+        let mut has_failed = false;
         for outcome in join_all(services).await.into_iter().flatten() {
             has_failed |= outcome.problem.is_some();
             changes.extend(outcome.changes);
@@ -191,7 +192,8 @@ impl<'a> Reconciler<'a> {
     }
 
     async fn perform(&self, owner: &impl Owner, spec: Option<&Spec>, entry: &Entry, action: &Action) -> Outcome {
-        let (role, serial) = (&entry.role, entry.serial);
+        let role = &entry.role;
+        let serial = entry.serial;
         let failed =
             |error: &Error, changes| Outcome { changes, problem: Some(Problem::of(role, error.to_string())), has_succeeded: false };
         let Action::Create(inputs) = action else {

@@ -81,7 +81,8 @@ pub(crate) async fn add_condition(
     let Some(stage) = stage(desired).filter(|stage| *stage != Stage::Committed) else { return Ok(()) };
     condition.findings.insert("warning.adoption".to_owned(), stage.limits().to_owned());
     if !stage.permits(Need::Workers) {
-        (condition.is_held, condition.is_due) = (true, false);
+        condition.is_held = true;
+        condition.is_due = false;
     } else if is_poll {
         // The poll itself reports an API that does not respond.
         let conflict = conflict(settings, desired, &owner::read(desired).await?).await;
@@ -115,7 +116,9 @@ impl State {
             _ => role.node().is_some_and(|node| self.slots.get(node).is_none_or(|slot| !slot.machine.is_inherited)),
         };
         self.ledger = self.ledger.without(|entry: &Entry| entry.serial < origin.first_own_serial || !is_of_added_worker(&entry.role));
-        (self.config, self.head.initialized, self.head.audit) = (None, false, None);
+        self.config = None;
+        self.head.initialized = false;
+        self.head.audit = None;
         self.slots.clear();
     }
 }

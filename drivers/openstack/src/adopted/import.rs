@@ -34,7 +34,8 @@ pub(crate) fn records(desired: &DesiredCluster, description: &str) -> Result<Ado
     // The parser's own message may quote a key.
     let unreadable =
         |error: serde_json::Error| invalid(format_args!("it cannot be read at column {}; use this release's command", error.column()));
-    let (mut state, is_stack) = (State::default(), desired.adoption.as_ref().is_some_and(|adoption| adoption.is_stack()));
+    let mut state = State::default();
+    let is_stack = desired.adoption.as_ref().is_some_and(|adoption| adoption.is_stack());
     let keys = match serde_json::from_str(description).map_err(unreadable)? {
         Description::Stack(stack) if is_stack && !stack.ids.is_empty() => {
             state.head.origin = Some(Origin { cloud_name: desired.id.to_string(), stack: Some(stack), ..Origin::default() });
@@ -69,11 +70,14 @@ fn keys(secrets: &Secrets) -> Result<BTreeMap<&'static str, String>, Error> {
 
 fn of_servers(desired: &DesiredCluster, servers: &Servers) -> Result<State, Error> {
     capabilities::check(desired, model::nodegroup::query::counts(&desired.groups).masters)?;
-    let (mut state, mut config, mut resources) = (State::default(), config(desired, servers)?, shared_resources(servers));
+    let mut state = State::default();
+    let mut config = config(desired, servers)?;
+    let mut resources = shared_resources(servers);
     let inherited = config.inherited.get_or_insert_default();
     for group in &desired.groups {
         let found = servers.groups.get(&group.name).filter(|found| found.nodes.len() == slots::size(group));
-        let (found, prefix) = (found.ok_or_else(|| invalid(format_args!("it lacks the nodes of {}", group.name)))?, slots::prefix(group));
+        let found = found.ok_or_else(|| invalid(format_args!("it lacks the nodes of {}", group.name)))?;
+        let prefix = slots::prefix(group);
         if let Some(description::ServerGroup { id, policy }) = &found.server_group {
             resources.insert(Role::ServerGroup(prefix.clone()), id.clone());
             inherited.server_groups.insert(prefix.clone(), policy.clone());
@@ -87,7 +91,8 @@ fn of_servers(desired: &DesiredCluster, servers: &Servers) -> Result<State, Erro
         }
     }
     let floating = servers.floating_ip.as_ref().map(|_| servers.host.to_string());
-    let (first, has_balancer) = (NodeId { group: MASTERS.to_owned(), index: 0 }, servers.balancer.is_some());
+    let first = NodeId { group: MASTERS.to_owned(), index: 0 };
+    let has_balancer = servers.balancer.is_some();
     let master = state.slots.get_mut(&first).ok_or_else(|| invalid("it has no master"))?;
     match &servers.balancer {
         Some(balancer) => state.head.balancer = Addresses { fixed: Some(balancer.address.to_string()), floating, ipv6: None },
@@ -98,14 +103,17 @@ fn of_servers(desired: &DesiredCluster, servers: &Servers) -> Result<State, Erro
     check_distinct(&state, &resources)?;
     state.head.initialized = true;
     state.ledger = Ledger::of_existing(&spec::of(&state, &config, desired), resources);
-    let (cloud_name, first_own_serial) = (servers.cloud_name.clone(), state.ledger.next_serial());
-    (state.head.origin, state.config) = (Some(Origin { cloud_name, first_own_serial, ..Origin::default() }), Some(config));
+    let cloud_name = servers.cloud_name.clone();
+    let first_own_serial = state.ledger.next_serial();
+    state.head.origin = Some(Origin { cloud_name, first_own_serial, ..Origin::default() });
+    state.config = Some(config);
     Ok(state)
 }
 
 /// A resource with two roles would be deleted with the first.
 fn check_distinct(state: &State, resources: &BTreeMap<Role, String>) -> Result<(), Error> {
-    let (ids, names) = (BTreeSet::from_iter(resources.values()), BTreeSet::from_iter(state.slots.values().map(Slot::name)));
+    let ids = BTreeSet::from_iter(resources.values());
+    let names = BTreeSet::from_iter(state.slots.values().map(Slot::name));
     if ids.len() < resources.len() || names.len() < state.slots.len() || ids.iter().any(|id| id.is_empty()) {
         return Err(invalid("a resource or a name is missing, or occurs twice"));
     }
@@ -125,10 +133,12 @@ fn shared_resources(servers: &Servers) -> BTreeMap<Role, String> {
 }
 
 fn config(desired: &DesiredCluster, servers: &Servers) -> Result<Config, Error> {
-    let (template, floating_ip) = (&desired.template, servers.floating_ip.as_ref());
+    let template = &desired.template;
+    let floating_ip = servers.floating_ip.as_ref();
     let range = |text: &str| model::network::parse(text).map(|range| range.to_string()).ok_or_else(|| invalid("a range is no CIDR"));
     let options = Options { pods: range(&servers.pods)?, services: range(&servers.services)?, ..Options::of(desired)? };
-    let (api_server, mut kubeadm) = (ApiServer::of(&desired.spec.labels, &options.api_server)?, servers.kubeadm.clone());
+    let api_server = ApiServer::of(&desired.spec.labels, &options.api_server)?;
+    let mut kubeadm = servers.kubeadm.clone();
     // These follow the labels from now on, and must go with them.
     if let Some(Value::Array(flags)) = kubeadm.cluster.pointer_mut("/apiServer/extraArgs") {
         flags.retain(|flag| api_server.flags.iter().all(|(own, _)| flag["name"] != *own));
@@ -183,7 +193,10 @@ fn machine(
     node: &description::Node,
 ) -> Result<Machine, Error> {
     let draft = resolve::draft(&[], desired, group, resolve::image_of(desired, group))?;
-    let (name, zone, tier, flavor) = (node.name.clone(), node.zone.clone(), draft.node.tier, draft.node.flavor.clone());
+    let name = node.name.clone();
+    let zone = node.zone.clone();
+    let tier = draft.node.tier;
+    let flavor = draft.node.flavor.clone();
     let node = Node { name, zone, tier, flavor, image: found.image.clone(), ..Node::default() };
     Ok(Machine { node, policy: None, is_inherited: true, ..draft })
 }

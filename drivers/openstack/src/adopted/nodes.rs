@@ -20,7 +20,8 @@ impl State {
         let Some(inherited) = self.config.as_ref().and_then(|config| config.inherited.as_ref()) else { return Ok(()) };
         for slot in self.slots.values().filter(|slot| slot.boot == Boot::Up && !slot.machine.is_inherited && selects(slot)) {
             let Some(labels) = inherited.node_labels.get(&slot.machine.group).filter(|labels| !labels.is_empty()) else { continue };
-            let (path, patch) = (format!("/api/v1/nodes/{}", slot.name()), Payload::Merge(json!({"metadata": {"labels": labels}})));
+            let path = format!("/api/v1/nodes/{}", slot.name());
+            let patch = Payload::Merge(json!({"metadata": {"labels": labels}}));
             let patched = async {
                 api.client
                     .bytes(Method::PATCH, &path, &patch)
@@ -55,7 +56,8 @@ async fn create(api: &Api<'_>, collection: &str, name: &str, mut object: Value) 
     if api.get(&path).await?.is_some() {
         return Ok(());
     }
-    (object["apiVersion"], object["metadata"]) = ("rbac.authorization.k8s.io/v1".into(), json!({"name": name}));
+    object["apiVersion"] = "rbac.authorization.k8s.io/v1".into();
+    object["metadata"] = json!({"name": name});
     api.send(Method::PATCH, &format!("{path}?fieldManager=jeroboam"), &Payload::Apply(object)).await
 }
 

@@ -41,7 +41,8 @@ pub(super) async fn missing(session: &Session, stack: &Stack) -> Result<Vec<Stri
 impl Step<'_> {
     /// Makes one pass of the deletion. The load balancers of Services go first, because they keep Heat from deleting the subnet.
     pub(crate) async fn delete_stack(mut self, mark: &Mark, stack: &Stack) -> Result<Progress<()>, Error> {
-        let (working, operation) = (Progress::Working { poll_after: self.settings.cloud.poll }, mark.operation.to_string());
+        let working = Progress::Working { poll_after: self.settings.cloud.poll };
+        let operation = mark.operation.to_string();
         let failure = |action: &'static str| move |error| Error::from_openstack(action, &error);
         let balancers = services::delete_load_balancers(&self.session, &self.cluster).await;
         if !balancers.map_err(failure("failed to delete the load balancers of services"))? {

@@ -117,7 +117,9 @@ impl Trial<'_> {
     }
 
     fn server<'a>(&'a self, journal: &'a Journal, id: Uuid, ledger: Ledger, user_data: String) -> Server<'a> {
-        let (session, now_ms, poll) = (self.session, self.now_ms, self.settings.cloud.poll);
+        let session = self.session;
+        let now_ms = self.now_ms;
+        let poll = self.settings.cloud.poll;
         Server { session, journal, now_ms, poll, trial: id.to_string(), user_data, ledger: Mutex::new(ledger) }
     }
 
@@ -134,7 +136,8 @@ impl Trial<'_> {
             label_version: VERSION,
             ..ClusterSpec::default()
         };
-        let (name, role) = (DEFAULT_WORKER.to_owned(), ROLE_WORKER.to_owned());
+        let name = DEFAULT_WORKER.to_owned();
+        let role = ROLE_WORKER.to_owned();
         let workers = NodeGroup { name, role, is_default: true, node_count: 1, ..NodeGroup::default() };
         let cluster = Cluster {
             id: ClusterId::new(self.id),
@@ -148,7 +151,9 @@ impl Trial<'_> {
 
     /// Returns the resources, the probes and the user data.
     async fn prepare(&self) -> Result<(Spec, Vec<Probe>, String), Error> {
-        let (settings, session, mut desired) = (self.settings, self.session, self.cluster());
+        let settings = self.settings;
+        let session = self.session;
+        let mut desired = self.cluster();
         let calls_cloud =
             [labels::CLOUD_PROVIDER_ENABLED, labels::CINDER_CSI_ENABLED].iter().any(|label| label.is_on(&desired.spec.labels));
         desired.spec.labels.retain(|name, _| LABELS.iter().any(|label| label.name == name));

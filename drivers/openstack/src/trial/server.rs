@@ -38,7 +38,8 @@ impl Server<'_> {
 
     /// Returns the server's ID once it runs.
     pub(super) async fn create(&self, spec: &Spec) -> Result<String, String> {
-        let (mut cache, mut last_good) = (Cache::default(), Instant::now());
+        let mut cache = Cache::default();
+        let mut last_good = Instant::now();
         loop {
             let report = self.pass(Some(spec), &mut cache).await?;
             let running = report.nodes.values().find(|node| node.stage == Stage::Running).and_then(|node| node.server.clone());
@@ -55,7 +56,8 @@ impl Server<'_> {
     }
 
     pub(super) async fn delete(&self) -> Result<(), String> {
-        let (mut cache, mut cause) = (Cache::default(), None);
+        let mut cache = Cache::default();
+        let mut cause = None;
         let passes = async {
             while !self.ledger().is_empty() {
                 let report = self.pass(None, &mut cache).await?;

@@ -32,7 +32,8 @@ async fn ssh_is_closed_without_a_key_pair_except_in_older_clusters() {
 
 #[tokio::test]
 async fn the_apis_ranges_change_without_cutting_off_the_nodes_the_members_or_a_users_addition() {
-    let (mut world, name) = (World::labelled(3, 0, "").await, "master_lb_allowed_cidrs");
+    let mut world = World::labelled(3, 0, "").await;
+    let name = "master_lb_allowed_cidrs";
     let listener = |world: &World| world.list("loadbalancers")[0]["listeners"][0]["allowed_cidrs"].clone();
     world.create().await.unwrap();
     world.change(|after| label(after, name, "192.0.2.0/24")).await.unwrap();
@@ -54,7 +55,8 @@ async fn the_apis_ranges_change_without_cutting_off_the_nodes_the_members_or_a_u
 #[tokio::test]
 async fn an_upgrade_drops_no_protection_and_an_older_cluster_accepts_the_labels_that_its_release_did() {
     for (name, value) in [("ssh_allowed_cidrs", "none"), ("secrets_encryption", "true"), ("master_lb_allowed_cidrs", "192.0.2.0/24")] {
-        let (mut protected, older) = (World::labelled(1, 0, &format!("{name}={value}")).await.desired, World::new(1, 0).await.desired);
+        let mut protected = World::labelled(1, 0, &format!("{name}={value}")).await.desired;
+        let older = World::new(1, 0).await.desired;
         protected.template.labels.clone_from(&protected.spec.labels);
         assert!(OpenStackCapabilities.check_template(protected.subject(), &older.template).unwrap_err().contains(name));
         assert_eq!(OpenStackCapabilities.check_template(older.subject(), &protected.template).is_err(), name == "master_lb_allowed_cidrs");
@@ -63,7 +65,8 @@ async fn an_upgrade_drops_no_protection_and_an_older_cluster_accepts_the_labels_
 
 #[tokio::test]
 async fn a_network_policy_that_nothing_enforces_is_a_warning() {
-    let (mut world, key) = (World::new(1, 0).await, "warning.network_policies");
+    let mut world = World::new(1, 0).await;
+    let key = "warning.network_policies";
     let api = lived_in::create(&mut world).await;
     let calico = world.desired.template.network_driver.take();
     assert_eq!(world.keep_up().await.get(key), None);

@@ -70,7 +70,8 @@ async fn only_a_deletable_stack_is_deleted_after_its_services_and_its_groups() {
 
 #[tokio::test]
 async fn a_failed_deletion_names_its_cause_and_can_be_repeated() {
-    let (mut world, kept) = (held().await, "other main extra");
+    let mut world = held().await;
+    let kept = "other main extra";
     let script = world.backend.script();
     world.backend.play(Script { stack_failed: 100, ..script.clone() });
     let reason = delete(&mut world, Stage::Deletable).await.unwrap_err();

@@ -59,7 +59,9 @@ impl World {
 
     /// Makes a change as the conductor does, and checks its plan. After a failure, the spec is the earlier one.
     pub(super) async fn change(&mut self, edit: impl FnOnce(&mut DesiredCluster)) -> Result<(), String> {
-        let (stored, before, mut after) = (self.desired.clone(), self.nodes().await, self.desired.clone());
+        let stored = self.desired.clone();
+        let before = self.nodes().await;
+        let mut after = self.desired.clone();
         edit(&mut after);
         let nodes = self.outdated(&after)?;
         self.desired = after;
@@ -101,7 +103,8 @@ async fn a_setting_replaces_exactly_the_nodes_that_boot_with_it() {
     let mut world = created(3, 1).await;
     world.desired.groups.push(group(3, "pool", 1));
     world.update().await.unwrap();
-    let (masters, pool) = ("master-000000 master-000001 master-000002", "minion-3-000000");
+    let masters = "master-000000 master-000001 master-000002";
+    let pool = "minion-3-000000";
     for (name, value, nodes) in [
         ("kubelet_options", "--v=2", format!("{masters} minion-000000 {pool}")),
         ("boot_volume_size", "5", format!("{masters} minion-000000")),
@@ -154,18 +157,20 @@ async fn a_failed_change_costs_no_running_node_and_is_undone_by_the_stored_spec(
 async fn a_restore_starts_one_master_from_the_snapshot_and_replaces_the_workers_that_it_lacks() {
     let mut world = created(3, 2).await;
     let contents = Contents { nodes: json!({"master": 3, "minion": 1}).to_string().into_bytes(), ..Contents::default() };
-    let (snapshot, before) = (Snapshot { attempts: 1, contents: Some(contents.clone()), ..Snapshot::default() }, world.nodes().await);
-    let (address, plan) = (world.driver.look(&world.desired).await.unwrap().unwrap().api_address, {
-        world.plan(&Operation { kind: Kind::ClusterRestore.into(), ..Operation::default() }, Some(&snapshot))
-    });
+    let snapshot = Snapshot { attempts: 1, contents: Some(contents.clone()), ..Snapshot::default() };
+    let before = world.nodes().await;
+    let address = world.driver.look(&world.desired).await.unwrap().unwrap().api_address;
+    let plan = { world.plan(&Operation { kind: Kind::ClusterRestore.into(), ..Operation::default() }, Some(&snapshot)) };
     let unreadable = Snapshot { contents: Some(Contents { parts: 1, ..contents }), ..snapshot.clone() };
     world.run(async |driver, mark, desired| driver.snapshots().unwrap().restore(mark, desired, &unreadable).await).await.unwrap_err();
     assert_eq!(world.nodes().await, before);
 
-    (world.scripts, world.broken) = (Vec::new(), vec!["master-0"]);
+    world.scripts = Vec::new();
+    world.broken = vec!["master-0"];
     world.run(async |driver, mark, desired| driver.snapshots().unwrap().restore(mark, desired, &snapshot).await).await.unwrap_err();
     assert_eq!((&world.nodes().await["minion-000001"], world.scripts.len()), (&before["minion-000001"], 1), "a failure costs no worker");
-    (world.scripts, world.broken) = (Vec::new(), Vec::new());
+    world.scripts = Vec::new();
+    world.broken = Vec::new();
     world.run(async |driver, mark, desired| driver.snapshots().unwrap().restore(mark, desired, &snapshot).await).await.unwrap();
     assert_eq!(world.difference(&before).await, plan);
     let starts = Vec::from_iter(world.scripts.iter().map(|script| setting(script, "START")));

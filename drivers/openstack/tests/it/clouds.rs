@@ -123,7 +123,8 @@ async fn a_router_without_a_gateway_keeps_a_master_unless_it_has_another_way_out
     assert!(replace(&mut world, "master-000001").await.unwrap_err().contains("has no gateway"));
     let router = world.list("routers")[0]["id"].clone();
     let mut interface = world.list("ports").into_iter().find(|port| port["device_id"] == router).unwrap();
-    (interface["id"], interface["fixed_ips"]) = (json!("second"), json!([{"subnet_id": "of the members", "ip_address": "192.0.2.1"}]));
+    interface["id"] = json!("second");
+    interface["fixed_ips"] = json!([{"subnet_id": "of the members", "ip_address": "192.0.2.1"}]);
     world.backend.cloud(|cloud| cloud.resources.all("ports").push(interface));
     replace(&mut world, "master-000001").await.unwrap();
 }

@@ -23,7 +23,8 @@ fn set(value: &str) -> impl Fn(&mut DesiredCluster) {
 async fn a_new_cluster_encrypts_has_no_profiling_and_keeps_its_key_when_told_to_stop() {
     let mut world = World::labelled(3, 0, "api_server_cert_sans=api.shop.test").await;
     world.create().await.unwrap();
-    let (first, script) = (providers(&world), &world.scripts[0]);
+    let first = providers(&world);
+    let script = &world.scripts[0];
     assert!(first[0]["secretbox"].is_object() && script.contains(r#""api.shop.test"]"#));
     assert_eq!(script.matches(r#"{"name":"profiling","value":"false"}"#).count(), 2 * 3);
     assert!(world.affected(|after| label(after, "kubeapi_options", "--encryption-provider-config=/own")).contains("unreadable"));

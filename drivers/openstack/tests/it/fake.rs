@@ -11,7 +11,8 @@ use testkit::backend::{Backend, cloud::PASSWORD};
 use uuid::Uuid;
 
 pub(crate) fn settings(backend: &Backend) -> drivers_openstack::Settings {
-    let (user, scope) = (User::Id("demo".to_owned()), Scope::Project("demo".to_owned()));
+    let user = User::Id("demo".to_owned());
+    let scope = Scope::Project("demo".to_owned());
     let cloud = cloud::settings::Settings {
         auth_url: backend.identity(),
         region: None,
@@ -25,7 +26,8 @@ pub(crate) fn settings(backend: &Backend) -> drivers_openstack::Settings {
         api_cidr: "127.0.0.0/8".to_owned(),
         addons: cloud::addons::Catalog::default(),
     };
-    let (many, boot_timeout) = (10_000.try_into().unwrap(), Duration::from_secs(60));
+    let many = 10_000.try_into().unwrap();
+    let boot_timeout = Duration::from_secs(60);
     drivers_openstack::Settings {
         snapshots: None,
         tunnels: false,
@@ -48,7 +50,8 @@ pub(crate) fn request(server: &Value) -> JoinRequest {
     let document: Value = serde_json::from_str(user_data(server).strip_prefix("#cloud-config\n").unwrap()).unwrap();
     let file = document["write_files"].as_array().unwrap().iter().find(|file| file["path"] == "/etc/jeroboam/join.token").unwrap();
     let (cluster, token) = file["content"].as_str().unwrap().split_once('.').unwrap();
-    let (cluster, claim) = (Uuid::try_parse(cluster).unwrap().into(), server["id"].to_string());
+    let cluster = Uuid::try_parse(cluster).unwrap().into();
+    let claim = server["id"].to_string();
     JoinRequest { cluster, token: digest(token), claim, kubeadm_version: "v1.34.3".to_owned(), ..JoinRequest::default() }
 }
 

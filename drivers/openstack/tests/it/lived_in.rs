@@ -28,7 +28,8 @@ const KUBELET_CONFIG: &str = "/api/v1/namespaces/kube-system/configmaps/kubelet-
 
 /// Creates the world's cluster with Calico, and its API on this host.
 pub(super) async fn create(world: &mut World) -> FakeKubernetes {
-    let (api, ca) = (FakeKubernetes::start().unwrap(), world.desired.authorities.open(Purpose::Cluster).await.unwrap());
+    let api = FakeKubernetes::start().unwrap();
+    let ca = world.desired.authorities.open(Purpose::Cluster).await.unwrap();
     serve_under(&api, &ca);
     world.desired.template.apiserver_port = Some(api.listener.address().port().into());
     world.desired.template.network_driver = Some("calico".to_owned());
@@ -88,7 +89,8 @@ pub(super) fn mark(world: &World, operation: u128) -> Mark {
 #[tokio::test]
 async fn a_restore_restarts_the_system_pods_once_they_would_get_the_current_ca() {
     let mut world = World::new(1, 0).await;
-    let (api, ca) = (create(&mut world).await, world.desired.authorities.trusted(Purpose::Cluster));
+    let api = create(&mut world).await;
+    let ca = world.desired.authorities.trusted(Purpose::Cluster);
     let is_done_after = async |seconds: u64| {
         world.store.log().now_ms += seconds * 1000;
         world.driver.snapshots().unwrap().finish_restore(&mark(&world, 1), &world.desired).await.unwrap() == Progress::Done(())
@@ -110,7 +112,8 @@ async fn a_restore_restarts_the_system_pods_once_they_would_get_the_current_ca()
 #[tokio::test]
 async fn a_tenants_namespace_with_an_earlier_ca_delays_a_restore_but_cannot_fail_it() {
     let mut world = World::new(1, 0).await;
-    let (api, ca) = (create(&mut world).await, world.desired.authorities.trusted(Purpose::Cluster));
+    let api = create(&mut world).await;
+    let ca = world.desired.authorities.trusted(Purpose::Cluster);
     set_workloads(&api, 2, &ca);
     api.with(|kubernetes| kubernetes.patch("/api/v1/namespaces/default/configmaps/kube-root-ca.crt", &json!({"data": {"ca.crt": "old"}})));
     for (seconds, is_done) in [(0, false), (1, false), (170, false), (10, true)] {
@@ -126,7 +129,8 @@ async fn a_tenants_namespace_with_an_earlier_ca_delays_a_restore_but_cannot_fail
 #[tokio::test]
 async fn a_restore_waits_while_the_namespaces_cas_cannot_be_listed() {
     let mut world = World::new(1, 0).await;
-    let (api, ca) = (create(&mut world).await, world.desired.authorities.trusted(Purpose::Cluster));
+    let api = create(&mut world).await;
+    let ca = world.desired.authorities.trusted(Purpose::Cluster);
     set_workloads(&api, 2, &ca);
     let finish = async || world.driver.snapshots().unwrap().finish_restore(&mark(&world, 1), &world.desired).await.unwrap();
     for _ in 0..3 {
@@ -142,7 +146,8 @@ async fn no_master_is_deleted_for_a_restore_whose_program_cannot_be_had() {
     const POD: &str = "/api/v1/namespaces/kube-system/pods/jeroboam-restore-check";
     let mut world = World::new(1, 0).await;
     world.desired.spec.labels.insert("container_infra_prefix".to_owned(), "mirror.test/k8s/".to_owned());
-    let (api, before) = (create(&mut world).await, world.nodes().await);
+    let api = create(&mut world).await;
+    let before = world.nodes().await;
     api.with(|kubernetes| kubernetes.patch("/api/v1/nodes/master-000000", &json!({"status": {"nodeInfo": {"kubeletVersion": "v1.34.1"}}})));
     let contents = Contents { kube_version: "v1.34.1".to_owned(), nodes: b"{}".to_vec(), ..Contents::default() };
     let snapshot = Snapshot { attempts: 1, contents: Some(contents), ..Snapshot::default() };
@@ -170,7 +175,8 @@ async fn a_cluster_learns_the_members_new_url_ca_and_range() {
     world.desired.spec.labels.insert("master_lb_allowed_cidrs".to_owned(), "192.0.2.0/24".to_owned());
     let api = create(&mut world).await;
     reconfigure(&mut world, |settings| {
-        (settings.join_url, settings.cloud.api_cidr) = ("https://new.test/v1/join".to_owned(), "127.9.0.0/16".to_owned());
+        settings.join_url = "https://new.test/v1/join".to_owned();
+        settings.cloud.api_cidr = "127.9.0.0/16".to_owned();
         settings.cloud.node_authorities = Some(b"new CA".to_vec());
     });
     for _ in 0..2 {

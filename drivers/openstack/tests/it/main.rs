@@ -193,14 +193,16 @@ async fn a_failed_group_or_node_affects_no_other() {
     world.create().await.unwrap();
     world.backend.cloud(|cloud| cloud.quotas.insert("servers", 5));
     world.desired.groups.push(group(3, "large", 9));
-    (world.desired.groups[1].node_count, world.broken) = (3, vec!["minion-1"]);
+    world.desired.groups[1].node_count = 3;
+    world.broken = vec!["minion-1"];
     let reason = world.update().await.unwrap_err();
     assert!(reason.contains("minion-000001: no kubelet") && reason.contains("needs 9 instances"), "{reason}");
     assert!(world.names().await.ends_with("master-000000 minion-000000 minion-000002"), "{}", world.names().await);
 
     // The conductor leaves each group at the size that it has reached. The flavor of the empty one is no longer needed.
     let before = world.nodes().await;
-    (world.desired.groups[2].node_count, world.desired.groups[2].flavor_id) = (0, Some("retired".to_owned()));
+    world.desired.groups[2].node_count = 0;
+    world.desired.groups[2].flavor_id = Some("retired".to_owned());
     world.update().await.unwrap();
     assert_eq!(world.names().await, "master-000000 minion-000000 minion-000002 minion-000003");
     assert_eq!((&world.nodes().await["minion-000002"], world.list("servers").len()), (&before["minion-000002"], 4));
@@ -345,7 +347,8 @@ async fn user_data_has_the_creators_public_key_and_no_proxy_password() {
         cloud.add_user("alice", "demo", &["member"]);
         cloud.resources.add("keypairs", json!({"name": "hers", "user_id": "alice", "public_key": "ssh-ed25519 AAAA alice"}));
     });
-    let (user, scope) = (openstack_client::User::Id("alice".to_owned()), openstack_client::Scope::Project("demo".to_owned()));
+    let user = openstack_client::User::Id("alice".to_owned());
+    let scope = openstack_client::Scope::Project("demo".to_owned());
     let credentials =
         openstack_client::Credentials::Password { user, password: openstack_client::Secret::new(testkit::backend::cloud::PASSWORD), scope };
     let wire = std::sync::Arc::new(openstack_client::HttpTransport::new(openstack_client::Limits::default(), None).unwrap());
@@ -353,8 +356,8 @@ async fn user_data_has_the_creators_public_key_and_no_proxy_password() {
     let mark = Mark { cluster: world.desired.id, epoch: 1, operation: uuid::Uuid::from_u128(1).into() };
     world.desired.spec.keypair = Some("missing".to_owned());
     assert!(world.driver.credentials().unwrap().trustor(&mark, &world.desired, token.expose()).await.unwrap_err().is_final());
-    (world.desired.spec.keypair, world.desired.template.https_proxy) =
-        (Some("hers".to_owned()), Some("http://u:planted@proxy:1".to_owned()));
+    world.desired.spec.keypair = Some("hers".to_owned());
+    world.desired.template.https_proxy = Some("http://u:planted@proxy:1".to_owned());
     assert_ne!(
         world.driver.credentials().unwrap().trustor(&mark, &world.desired, token.expose()).await.unwrap().unwrap().expose(),
         token.expose()
@@ -368,9 +371,10 @@ async fn user_data_has_the_creators_public_key_and_no_proxy_password() {
 async fn a_master_stays_if_its_successor_disappears_during_the_drain() {
     let mut world = World::new(3, 0).await;
     world.create().await.unwrap();
-    let (before, servers) = (world.nodes().await, world.ids("servers"));
-    let (nodes, mark) =
-        ([before["master-000000"].clone()], Mark { cluster: world.desired.id, epoch: 1, operation: uuid::Uuid::max().into() });
+    let before = world.nodes().await;
+    let servers = world.ids("servers");
+    let nodes = [before["master-000000"].clone()];
+    let mark = Mark { cluster: world.desired.id, epoch: 1, operation: uuid::Uuid::max().into() };
     world.run(async |driver, _, desired| driver.edit_nodes(&mark, desired, NodeEdit::AddSuccessors(&nodes)).await).await.unwrap();
     let successor = world.ids("servers").into_iter().find(|id| !servers.contains(id)).unwrap();
     world.backend.cloud(|cloud| cloud.destroy("servers", successor.as_str().unwrap()));

@@ -26,7 +26,9 @@ async fn on_provider_network(labels: &str) -> World {
     let network = add(&world, "networks", json!({"name": "campus", "shared": true, "port_security_enabled": false}));
     add(&world, "subnets", json!({"name": "lab", "network_id": network, "cidr": "10.0.0.0/16", "enable_dhcp": false}));
     let spec = &mut world.desired.spec;
-    (spec.fixed_network, spec.fixed_subnet, spec.floating_ip_enabled) = (Some("campus".to_owned()), Some("lab".to_owned()), false);
+    spec.fixed_network = Some("campus".to_owned());
+    spec.fixed_subnet = Some("lab".to_owned());
+    spec.floating_ip_enabled = false;
     world
 }
 
@@ -47,12 +49,14 @@ async fn a_groups_workers_get_its_networks_security_groups_and_type_of_server() 
         World::labelled(1, 1, "extra_network_names=storage fast;extra_security_groups=web;extra_network_port_type=direct").await;
     let storage = add(&world, "networks", json!({"name": "storage"}));
     let fast = add(&world, "networks", json!({"name": "fast", "shared": true, "port_security_enabled": false}));
-    let (web, mut metal) = (add(&world, "security_groups", json!({"name": "web"})), group(3, "metal", 1));
+    let web = add(&world, "security_groups", json!({"name": "web"}));
+    let mut metal = group(3, "metal", 1);
     metal.labels.insert("worker_server_type".to_owned(), "bm".to_owned());
     world.desired.groups.push(metal);
     world.desired.spec.docker_volume_size = Some(1);
     world.create().await.unwrap();
-    let (nodes, own) = (world.nodes().await, world.ids("networks").pop().unwrap());
+    let nodes = world.nodes().await;
+    let own = world.ids("networks").pop().unwrap();
     let ports = |name: &str| {
         let server = world.list("servers").into_iter().find(|server| server["id"] == nodes[name]).unwrap();
         let port = |network: &Value| world.list("ports").into_iter().find(|port| port["id"] == network["port"]).unwrap();

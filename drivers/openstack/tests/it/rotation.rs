@@ -63,7 +63,8 @@ impl Rotation {
 async fn no_node_switches_before_all_trust_both_cas() {
     let mut rotation = Rotation::new().await;
     let secrets = rotation.world.secrets.0.clone();
-    let (old, new) = (secrets.authorities[0].certificate.trim(), secrets.coming[0].certificate.trim());
+    let old = secrets.authorities[0].certificate.trim();
+    let new = secrets.coming[0].certificate.trim();
     assert_eq!(rotation.send(0, None, "").await.0, JoinOutcome::Denied, "a node has no token between rotations");
     assert_eq!(rotation.call(1).await, Ok(false));
     let first = rotation.follow(0).await;
@@ -78,7 +79,8 @@ async fn no_node_switches_before_all_trust_both_cas() {
     rotation.follow(1).await;
     assert_eq!(rotation.call(1).await, Ok(false));
     assert_eq!(rotation.send(0, None, file(&first, "phase").unwrap()).await.0, JoinOutcome::Script, "a late report counts for nothing");
-    let (master, worker) = (rotation.follow(0).await, rotation.follow(1).await);
+    let master = rotation.follow(0).await;
+    let worker = rotation.follow(1).await;
     assert_eq!([file(&master, "ca.crt"), file(&worker, "ca.crt")], [Some(new); 2]);
     CertificateAuthority::from_pem(new, file(&master, "ca.key").unwrap()).unwrap();
     assert!(file(&worker, "ca.key").is_none() && file(&worker, "node.crt").is_some());
@@ -176,7 +178,8 @@ async fn a_copy_of_a_masters_secret_gets_no_key() {
     rotation.follow(1).await;
     rotation.call(2).await.unwrap();
     assert_eq!(with_copy("").await.outcome(), JoinOutcome::Denied);
-    let (master, worker) = (rotation.follow(0).await, rotation.follow(1).await);
+    let master = rotation.follow(0).await;
+    let worker = rotation.follow(1).await;
     let key = file(&master, "front-proxy.key").unwrap();
     assert!(rotation.world.scripts.iter().all(|booted| !booted.contains(key)) && !worker.contains(key));
     assert_eq!(rotation.call(2).await, Ok(true));
@@ -185,7 +188,8 @@ async fn a_copy_of_a_masters_secret_gets_no_key() {
 #[tokio::test]
 async fn an_expired_ca_is_renewed_for_its_rotation_and_for_new_nodes() {
     let mut rotation = Rotation::new().await;
-    let ((mut secrets, keyring), now_ms) = (rotation.world.secrets.clone(), rotation.world.store.wall_ms());
+    let (mut secrets, keyring) = rotation.world.secrets.clone();
+    let now_ms = rotation.world.store.wall_ms();
     let expired = CertificateAuthority::with_validity("expired", now_ms - 86_400_000, Duration::from_secs(60)).unwrap();
     let data_key = keyring.cluster_key(secrets.cluster, &secrets.data_key).unwrap();
     secrets.authorities[0].certificate = expired.certificate_pem().to_owned();
@@ -194,7 +198,8 @@ async fn an_expired_ca_is_renewed_for_its_rotation_and_for_new_nodes() {
     lived_in::serve_under(&rotation.api, &expired);
 
     assert_eq!(rotation.call(1).await, Ok(false));
-    let (master, worker) = (rotation.follow(0).await, rotation.follow(1).await);
+    let master = rotation.follow(0).await;
+    let worker = rotation.follow(1).await;
     let renewed = CertificateAuthority::from_pem(file(&master, "ca.crt").unwrap(), expired.key().pem()).unwrap();
     assert!(renewed.name() == "expired" && !renewed.has_expired(now_ms) && file(&worker, "ca.crt") == file(&master, "ca.crt"));
     rotation.call(1).await.unwrap();

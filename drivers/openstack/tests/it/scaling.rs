@@ -29,7 +29,8 @@ async fn an_empty_group_has_a_template_and_the_masters_get_no_trust_for_it() {
     world.backend.cloud(|cloud| cloud.resources.add("flavors", serde_json::json!({"name": "large", "vcpus": 8, "ram": 2000})));
     for (serial, name, max) in [(3, "large", Some(2)), (4, "retired", Some(2)), (5, "large", None)] {
         let mut further = group(serial, &format!("{name}-{serial}"), 0);
-        (further.flavor_id, further.max_node_count) = (Some(name.to_owned()), max);
+        further.flavor_id = Some(name.to_owned());
+        further.max_node_count = max;
         further.node_labels.insert("kubernetes.io/arch".to_owned(), "arm64".to_owned());
         further.labels.insert("node_resources".to_owned(), "nvidia.com/gpu:2".to_owned());
         world.desired.groups.push(further);
@@ -63,7 +64,8 @@ async fn deleting_a_failed_or_leaving_node_costs_no_other() {
         assert_eq!(group.delete(&failed), Ok(Some(resize(2, &["2"]))));
     }
     let server = world.nodes().await["minion-000001"].clone();
-    let (running, group) = ([format!("openstack:///{server}")], workers(&world, &[]));
+    let running = [format!("openstack:///{server}")];
+    let group = workers(&world, &[]);
     assert_eq!((group.delete(&running), group.increase(1)), (Ok(Some(resize(1, &["1"]))), resize(3, &[])));
     assert!(group.delete(&[format!("openstack:///{}", world.nodes().await["master-000000"])]).is_err());
     world.desired.groups[1].node_count = 1;

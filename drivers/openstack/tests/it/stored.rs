@@ -35,7 +35,8 @@ async fn current_rows() -> BTreeMap<String, Value> {
     world.driver.credentials().unwrap().rotate(&mark, &world.desired, 1).await.unwrap();
     world.backend.cloud(|cloud| cloud.quotas.insert("servers", 5));
     world.desired.groups.push(group(3, "large", 2));
-    (world.desired.groups[1].node_count, world.broken) = (2, vec!["minion-1"]);
+    world.desired.groups[1].node_count = 2;
+    world.broken = vec!["minion-1"];
     world.update().await.unwrap_err();
     world.store.log().rows.values().map(|row| (row.name.clone(), serde_json::from_slice(&row.value).unwrap())).collect()
 }
@@ -50,11 +51,14 @@ async fn every_stored_ledger_is_still_understood() {
     let files = Vec::from_iter(fs::read_dir(directory).unwrap().map(|file| file.unwrap().path()));
     assert!(!files.is_empty());
     for file in files {
-        let (world, mut join) = (World::new(3, 2).await, None);
+        let world = World::new(3, 2).await;
+        let mut join = None;
         for line in fs::read_to_string(&file).unwrap().lines() {
-            let ((name, value), cluster) = (serde_json::from_str::<(String, Value)>(line).unwrap(), world.desired.id);
+            let (name, value) = serde_json::from_str::<(String, Value)>(line).unwrap();
+            let cluster = world.desired.id;
             if let Some((token, claim)) = name.strip_prefix(TOKEN_PREFIX).zip(value["claim"].as_str()) {
-                let (token, claim) = (token.to_owned(), claim.to_owned());
+                let token = token.to_owned();
+                let claim = claim.to_owned();
                 join = Some(JoinRequest { cluster, token, claim, kubeadm_version: "v1.34.3".to_owned(), ..JoinRequest::default() });
             }
             let row = LedgerRow { cluster, name: name.clone(), revision: 1, value: value.to_string().into_bytes() };
@@ -80,7 +84,8 @@ async fn nodes_keep_the_digests_that_728cfd8_has_stored() {
         oidc_client_id=web etcd_volume_size=1 auto_healing_enabled=true server_group_policies=soft-affinity team=a";
     let mut digests = Vec::new();
     for labels in ["", all] {
-        let (mut world, mut pool) = (World::new(1, 1).await, group(3, "pool", 1));
+        let mut world = World::new(1, 1).await;
+        let mut pool = group(3, "pool", 1);
         let labels = labels.split(' ').filter_map(|label| label.split_once('='));
         world.desired.spec.labels.extend(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
         pool.labels.insert("boot_volume_size".to_owned(), "3".to_owned());
@@ -100,15 +105,18 @@ async fn nodes_keep_the_digests_that_728cfd8_has_stored() {
 /// The directory `snapshots` is a store that 728cfd8 has written, for a cluster with this secret.
 #[tokio::test]
 async fn a_snapshot_of_728cfd8_reaches_a_new_master_whole() {
-    let (mut world, store) = (World::new(1, 1).await, testkit::checkout("drivers/openstack/tests/it/snapshots"));
+    let mut world = World::new(1, 1).await;
+    let store = testkit::checkout("drivers/openstack/tests/it/snapshots");
     let _api = lived_in::create(&mut world).await;
-    let (cluster, worker) = (world.desired.id, world.nodes().await["minion-000000"].clone());
+    let cluster = world.desired.id;
+    let worker = world.nodes().await["minion-000000"].clone();
     world
         .store
         .write(cluster, 1, Vec::new(), Some(Secret::new(br#"{"etcd.key": "the key of the recorded snapshot"}"#.to_vec())))
         .await
         .unwrap();
-    let (nodes, kube_version) = (br#"{"master":1,"minion":1}"#.to_vec(), "v1.34.3".to_owned());
+    let nodes = br#"{"master":1,"minion":1}"#.to_vec();
+    let kube_version = "v1.34.3".to_owned();
     let contents = Some(Contents { parts: 2, bytes: (3 << 20) + 32, nodes, kube_version });
     let snapshot = Snapshot { cluster, id: uuid::Uuid::from_u128(2).into(), attempts: 1, contents, ..Snapshot::default() };
     lived_in::reconfigure(&mut world, |settings| settings.snapshots = Some(Store::Directory(store)));

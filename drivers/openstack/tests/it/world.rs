@@ -128,7 +128,8 @@ pub(super) fn group(serial: u64, name: &str, node_count: u32) -> NodeGroup {
 
 impl World {
     pub(super) async fn new(masters: u32, workers: u32) -> Self {
-        let (backend, store) = (Backend::start_cloud().await.unwrap(), Arc::<MemoryStore>::default());
+        let backend = Backend::start_cloud().await.unwrap();
+        let store = Arc::<MemoryStore>::default();
         backend.cloud(|cloud| {
             cloud.add_test_resources();
             cloud.resources.add("images", json!({"name": "next"}));
@@ -147,7 +148,8 @@ impl World {
             ledger: LedgerHandle::new(store.clone()),
             ..DesiredCluster::default()
         };
-        (desired.spec.master_lb_enabled, desired.spec.floating_ip_enabled) = (masters > 1, true);
+        desired.spec.master_lb_enabled = masters > 1;
+        desired.spec.floating_ip_enabled = true;
         let registry = drivers::registry(&Settings { openstack: Some(settings(&backend)), ..Settings::default() }).unwrap();
         let driver = registry.provisioner(&desired).unwrap();
         Self {
@@ -170,7 +172,8 @@ impl World {
         world.backend.cloud(|cloud| cloud.zones.extend(["a", "b", "c", "d"].map(|zone| (zone, true))));
         let spec = &mut world.desired.spec;
         spec.labels.extend(labels.split(';').filter_map(|label| label.split_once('=')).map(|(name, value)| (name.into(), value.into())));
-        (spec.created_version, spec.label_version) = (model::VERSION, model::VERSION);
+        spec.created_version = model::VERSION;
+        spec.label_version = model::VERSION;
         world
     }
 

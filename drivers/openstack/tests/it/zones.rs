@@ -35,13 +35,14 @@ async fn nodes_have_their_volumes_in_their_zones_and_successors_stay_there() {
 
 #[tokio::test]
 async fn any_resize_replacement_or_new_list_leaves_an_even_spread_with_the_fewest_moves() {
-    let (mut world, mut random) =
-        (World::labelled(1, 4, "availability_zones=a;control_plane_availability_zones=a").await, RandomSource::seeded(72));
+    let mut world = World::labelled(1, 4, "availability_zones=a;control_plane_availability_zones=a").await;
+    let mut random = RandomSource::seeded(72);
     let mut below = |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap() % end;
     world.desired.spec.floating_ip_enabled = false;
     world.create().await.unwrap();
     for step in 0..30 {
-        let (before, names) = (zones(&world, "minion"), Vec::from_iter(world.nodes().await.into_keys().skip(1)));
+        let before = zones(&world, "minion");
+        let names = Vec::from_iter(world.nodes().await.into_keys().skip(1));
         match below(3) {
             0 => {
                 world.desired.groups[1].node_count = 1 + u32::try_from(below(7)).unwrap();

@@ -101,7 +101,8 @@ fn names(list: &Value) -> Vec<String> {
 async fn errors_have_a_status_body(server: &Server) {
     assert_eq!(server.http.get("/readyz").await, (200, json!("ok")));
     let space = Namespace::create(server).await;
-    let (named, service) = (json!({"metadata": {"name": "a"}}), json!({"metadata": {"name": "s"}, "spec": {"ports": [{"port": -1}]}}));
+    let named = json!({"metadata": {"name": "a"}});
+    let service = json!({"metadata": {"name": "s"}, "spec": {"ports": [{"port": -1}]}});
     for missing in
         [space.get("/configmaps/a").await, space.merge("/configmaps/a", json!({})).await, space.delete("/configmaps/a", json!({})).await]
     {
@@ -245,7 +246,8 @@ async fn an_eviction_respects_budgets_and_preconditions(server: &Server) {
     let is_ready = |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
     let ready = |pod: &Value| pod["status"]["conditions"].as_array().is_some_and(|conditions| conditions.iter().any(is_ready));
     let pod = eventually("the pod is ready", async || Some(space.get("/pods/db").await.1).filter(ready)).await;
-    let (uid, node) = (&pod["metadata"]["uid"], pod["spec"]["nodeName"].as_str().unwrap());
+    let uid = &pod["metadata"]["uid"];
+    let node = pod["spec"]["nodeName"].as_str().unwrap();
     for (node, pods) in [(node, &["db"][..]), ("another", &[])] {
         assert_eq!(names(&space.get(&format!("/pods?fieldSelector=spec.nodeName%3D{node}")).await.1), pods);
     }

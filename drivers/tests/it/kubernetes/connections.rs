@@ -24,7 +24,8 @@ struct Server {
 
 impl Server {
     fn start() -> Self {
-        let (fake, now_ms) = (start(), jiff::Timestamp::now().as_millisecond().unsigned_abs());
+        let fake = start();
+        let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
         let ca = CertificateAuthority::new("ca", now_ms).unwrap();
         let tls = Tls::issue(ca.certificate_pem(), ca.key().pem(), fake.listener.address().ip()).unwrap();
         fake.listener.set_tls(&Tls { client_cas: String::new(), ..tls }).unwrap();
@@ -59,7 +60,8 @@ impl Server {
     /// Polls as an owner does, and returns once the nodes have been listed again and are watched.
     async fn watch(&self, engine: &dyn Engine) -> Hints {
         engine.look().await.unwrap();
-        let (before, mut hints) = (self.requests()["/api/v1/nodes"], engine.watch().unwrap().hints);
+        let before = self.requests()["/api/v1/nodes"];
+        let mut hints = engine.watch().unwrap().hints;
         let opened = async {
             while self.requests()["/api/v1/nodes"] < before + 2 {
                 assert!(timeout(Duration::from_millis(50), hints.next()).await.is_err(), "nothing has happened yet");

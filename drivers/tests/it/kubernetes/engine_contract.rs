@@ -40,7 +40,8 @@ async fn withdrawn(engine: &dyn Engine, mark: &Mark, wanted: &DesiredWorkload) {
 
 /// Runs a part of the suite, and leaves nothing of the cluster behind.
 async fn inhabit<F: Future<Output = CheckResult>>(server: &Server, part: impl FnOnce(contract::Fixture) -> F) {
-    let (cluster, engine) = (server.cluster, server.engine());
+    let cluster = server.cluster;
+    let engine = server.engine();
     let verdict = part(place(Arc::clone(&engine), IMAGE, cluster, fresh())).await;
     for seen in engine.workloads(cluster).await.unwrap() {
         let mark = Mark { cluster, epoch: u64::MAX, operation: Uuid::from_u128(1).into() };
@@ -65,7 +66,8 @@ async fn the_contract_of_workloads_holds(server: &Server) {
 }
 
 async fn second_manifest_removes_fields_of_the_first(server: &Server) {
-    let (engine, mark) = (server.engine(), Mark { cluster: server.cluster, epoch: 1, operation: Uuid::from_u128(1).into() });
+    let engine = server.engine();
+    let mark = Mark { cluster: server.cluster, epoch: 1, operation: Uuid::from_u128(1).into() };
     let mut wanted = pod(&format!("pruned-{:x}", fresh() >> 100));
     wanted.name.kind = WorkloadKind::Service;
     let path = format!("/api/v1/namespaces/default/services/{}", wanted.name.name);
@@ -81,7 +83,8 @@ async fn second_manifest_removes_fields_of_the_first(server: &Server) {
 }
 
 async fn changes_emit_events(server: &Server) {
-    let (cluster, engine) = (server.cluster, server.engine());
+    let cluster = server.cluster;
+    let engine = server.engine();
     let mark = Mark { cluster, epoch: 1, operation: Uuid::from_u128(1).into() };
     let mut wanted = pod(&format!("told-{:x}", fresh() >> 100));
     wanted.id = Uuid::from_u128(fresh()).into();
@@ -105,7 +108,8 @@ async fn changes_emit_events(server: &Server) {
 }
 
 async fn expired_watch_is_restarted(server: &Server) {
-    let (cluster, engine) = (server.cluster, server.engine());
+    let cluster = server.cluster;
+    let engine = server.engine();
     let (between, watcher) = troubled(server).await;
     let mark = Mark { cluster, epoch: 1, operation: Uuid::from_u128(1).into() };
     let mut wanted = pod(&format!("anew-{:x}", fresh() >> 100));
@@ -132,11 +136,13 @@ async fn expired_watch_is_restarted(server: &Server) {
 
 /// Uses a service, because no controller changes one.
 async fn conflicting_apply_is_retried(server: &Server) {
-    let (cluster, engine) = (server.cluster, server.engine());
+    let cluster = server.cluster;
+    let engine = server.engine();
     let (between, late) = troubled(server).await;
     let mark = |epoch: u64| Mark { cluster, epoch, operation: Uuid::from_u128(1).into() };
     let mut wanted = pod(&format!("disputed-{:x}", fresh() >> 100));
-    (wanted.id, wanted.name.kind) = (Uuid::from_u128(fresh()).into(), WorkloadKind::Service);
+    wanted.id = Uuid::from_u128(fresh()).into();
+    wanted.name.kind = WorkloadKind::Service;
     wanted.manifest["spec"] = json!({"ports": [{"port": 80}]});
     engine.apply(&mark(1), &wanted).await.unwrap();
     let led = late.apply(&mark(2), &wanted).await;
@@ -149,7 +155,8 @@ async fn conflicting_apply_is_retried(server: &Server) {
 #[tokio::test]
 async fn logs_and_executions_of_a_pod() {
     let Some(server) = Server::real() else { return };
-    let (cluster, engine) = (server.cluster, server.engine());
+    let cluster = server.cluster;
+    let engine = server.engine();
     if std::env::var_os("JEROBOAM_TEST_KUBELET").is_none() {
         skipped("its nodes are hollow: they have neither logs nor processes");
         return;

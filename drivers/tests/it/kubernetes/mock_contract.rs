@@ -114,7 +114,8 @@ fn attached_at(address: String, allow_privileged: bool) -> Registry {
 }
 
 pub(super) fn bay(number: u128) -> DesiredCluster {
-    let (coe, driver) = ("kubernetes".to_owned(), attach::NAME.to_owned());
+    let coe = "kubernetes".to_owned();
+    let driver = attach::NAME.to_owned();
     DesiredCluster { id: Uuid::from_u128(number).into(), coe, driver, ..DesiredCluster::default() }
 }
 

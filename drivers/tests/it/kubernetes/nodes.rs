@@ -136,8 +136,8 @@ async fn an_empty_node_leaves_the_load_balancers_until_it_is_uncordoned() {
     const LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
     let fake = start();
     let engine = engine(&fake.listener.url());
-    let (drain, label) =
-        (async || engine.drain(&mark(1), &request()).await.unwrap(), || fake.with(|api| api.get(N1))["metadata"]["labels"][LABEL].clone());
+    let drain = async || engine.drain(&mark(1), &request()).await.unwrap();
+    let label = || fake.with(|api| api.get(N1))["metadata"]["labels"][LABEL].clone();
     let service = |status| {
         fake.with(|api| api.set("/api/v1/namespaces/default/services/web", json!({"spec": {"type": "LoadBalancer"}, "status": status})))
     };

@@ -69,7 +69,8 @@ impl Server {
 
     fn new(server: kubeconfig::Server, mut config: Config) -> Self {
         // The tests need to see a 429.
-        (config.proxy_url, config.default_retry) = (None, false);
+        config.proxy_url = None;
+        config.default_retry = false;
         let client = Arc::new(Client::new(&server.address, server.access).unwrap());
         Self { cluster: Uuid::from_u128(fresh()).into(), http: Http(config.try_into().unwrap()), fake: None, client }
     }
@@ -93,7 +94,8 @@ impl Http {
     pub(super) async fn call(&self, method: Method, path: &str, content_type: &str, body: &Value) -> (u16, Value) {
         let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
         let response = self.send(method, path, content_type, body).await;
-        let (status, body) = (response.status().as_u16(), response.into_body().collect_bytes().await.unwrap());
+        let status = response.status().as_u16();
+        let body = response.into_body().collect_bytes().await.unwrap();
         (status, serde_json::from_slice(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into()))
     }
 

@@ -46,7 +46,8 @@ pub(super) struct Project {
 impl Cloud {
     /// Enters.
     pub(super) async fn enter(url: &str, password: &str) -> Result<Self, Error> {
-        let (url, word) = (url.trim_end_matches('/').to_owned(), format!("clients-{:x}", RandomSource::fresh_seed()));
+        let url = url.trim_end_matches('/').to_owned();
+        let word = format!("clients-{:x}", RandomSource::fresh_seed());
         let admin = Session::open(&url, password, ("admin", "admin")).await?;
         Ok(Self { roles: admin.list(IDENTITY, "/roles", "roles").await?, url, password: password.to_owned(), admin, word })
     }

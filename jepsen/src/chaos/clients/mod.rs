@@ -279,7 +279,8 @@ async fn twice(harness: &mut Harness, shells: &[Shell], plan: &Plan) -> Result<(
     };
     let busy = shells.first().map(|shell| shell.busy.clone()).unwrap_or_default();
     let (dying, kills) = tokio::join!(typing, kill(harness, plan, &busy, &over));
-    let (dying, kills) = (dying?, kills?);
+    let dying = dying?;
+    let kills = kills?;
     let pairs = shells.iter().zip(healthy.into_iter().zip(dying));
     let told = pairs.map(|(shell, (healthy, dying))| ClientResults { client: shell.client, steps: shell.steps.clone(), healthy, dying });
     Ok((told.collect(), kills))
@@ -289,7 +290,8 @@ async fn twice(harness: &mut Harness, shells: &[Shell], plan: &Plan) -> Result<(
 async fn run_all(shells: &[Shell], together: usize, when: &str) -> Result<Vec<Vec<Ended>>, Error> {
     let total = shells.iter().map(|shell| shell.steps.len() as u64).sum();
     let progress = Progress::new(&format!("clients, {when}"), total);
-    let (seats, done) = (Semaphore::new(together.max(1)), AtomicU64::new(0));
+    let seats = Semaphore::new(together.max(1));
+    let done = AtomicU64::new(0);
     let run = async |shell: &Shell| {
         let _seat = seats.acquire().await;
         shell.run(|step| progress.at(done.fetch_add(1, Ordering::Relaxed), &format!("{}: {}", shell.client.name, step.words()))).await

@@ -32,7 +32,8 @@ pub(super) fn refused(ended: &Ended) -> bool {
 /// Removes the fields that depend on whether Kubernetes has scheduled and started the pods when a create returns. Later commands that
 /// show the object are compared in full.
 pub(super) fn comparable(step: &Step, ended: &Ended) -> Ended {
-    let (pod, controller) = (step.words().contains(" pod-create "), step.words().contains(" rc-create "));
+    let pod = step.words().contains(" pod-create ");
+    let controller = step.words().contains(" rc-create ");
     let races = |line: &&str| {
         (pod && (line.starts_with("| host ") || line.starts_with("| status ")))
             || (controller && line.starts_with("| problem ") && line.contains(PODS_STARTING))
@@ -50,7 +51,8 @@ pub(super) fn otherwise(healthy: &Ended, dying: &Ended) -> Option<String> {
 }
 
 fn unlike(before: &str, now: &str) -> Option<String> {
-    let (before, now) = (mask::lines(before), mask::lines(now));
+    let before = mask::lines(before);
+    let now = mask::lines(now);
     if before == now {
         return None;
     }

@@ -46,7 +46,8 @@ impl Engine {
             former.kill().await?;
         }
         let names: Vec<String> = self.addresses.iter().map(|address| format!("IP:{address}")).collect();
-        let (key, names) = (self.directory.join("engine.key"), format!("subjectAltName={}", names.join(",")));
+        let key = self.directory.join("engine.key");
+        let names = format!("subjectAltName={}", names.join(","));
         let signed = client.must(&signing_request(&key, bay, &["-subj", "/CN=engine", "-addext", &names]).await?).await?;
         let authority = client.must(&Request::get(format!("/v1/certificates/{bay}"))).await?;
         let own = write(&self.directory.join("engine.pem"), &format!("{}\n{}", text(&signed, "pem"), read(&key)?))?;
@@ -61,7 +62,8 @@ impl Engine {
 
     fn configuration(&self, own: &str, authority: &str) -> String {
         let places: Vec<String> = self.addresses.iter().map(|address| format!("{address}:{PORT}")).collect();
-        let (endpoint, root) = (self.backend.endpoint(), self.root);
+        let endpoint = self.backend.endpoint();
+        let root = self.root;
         format!(
             "global\n    maxconn 200\n\
              defaults\n    mode http\n    timeout connect 5s\n    timeout client 15m\n    timeout server 15m\n\

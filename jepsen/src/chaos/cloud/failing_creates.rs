@@ -70,7 +70,8 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
         progress.at(number, failure_case.words);
         failed += u64::from(run.one(failure_case, &before, &mut summary).await?);
     }
-    let (table, slowest) = (run.table, run.slowest);
+    let table = run.table;
+    let slowest = run.slowest;
     summary.table(table);
     if options.targets && slowest > SOON {
         summary.missed(format!("a bay failed {} ms after its stack; the limit is {} ms", slowest.as_millis(), SOON.as_millis()));
@@ -141,7 +142,8 @@ impl Run<'_> {
         failure_case: &FailureCase,
         summary: &mut Summary,
     ) -> Result<Option<(Value, Option<Duration>)>, Error> {
-        let (began, path) = (Instant::now(), format!("/stacks?name=jeroboam-{bay}"));
+        let began = Instant::now();
+        let path = format!("/stacks?name=jeroboam-{bay}");
         let mut said = None;
         while began.elapsed() < WORK {
             let stacks = self.cloud.stacks.list(HEAT, &path, "stacks").await?;

@@ -56,7 +56,8 @@ pub(super) async fn run(options: &Options, cloud: &Cloud, lives: u64) -> Result<
         "bay lifecycles on a real OpenStack, with kill -9 of the owner in each phase",
         &["lifecycle", "phase", "correct", "took, s"],
     );
-    let (passwords, mut open) = (BTreeSet::new(), Needles::default());
+    let passwords = BTreeSet::new();
+    let mut open = Needles::default();
     open.add("the name of the external network", &cloud.word);
     let mut run = Run { harness: &mut harness, cloud, client, bay: String::new(), kills: 0, passwords, open, table };
     let mut summary = Summary::default();
@@ -110,7 +111,8 @@ impl Run<'_> {
         let balanced = number.is_multiple_of(2) && self.cloud.stacks.has(BALANCER);
         let fields =
             json!({"name": format!("life-{number}"), "cluster_template_id": model, "node_count": 2, "master_lb_enabled": balanced});
-        let (began, request) = (Instant::now(), cluster::create(fields, self.harness.rng.key()));
+        let began = Instant::now();
+        let request = cluster::create(fields, self.harness.rng.key());
         let Some(reply) = self.client.expect_success(&request, summary).await else { return Ok(false) };
         self.bay = baymodel::uuid(&reply).unwrap_or_default().to_owned();
         self.open.add("a bay uuid", &self.bay);
@@ -132,14 +134,16 @@ impl Run<'_> {
             return Ok(false);
         };
 
-        let (began, request) = (Instant::now(), cluster::resize(&self.bay, 3, &[], self.harness.rng.key()));
+        let began = Instant::now();
+        let request = cluster::resize(&self.bay, 3, &[], self.harness.rng.key());
         self.client.expect_success(&request, summary).await;
         let three = self.kill_during((number, GROW, began), "UPDATE_COMPLETE", (&two, &none, 3), summary).await?;
         let Some(three) = three else { return Ok(false) };
 
         let all: Vec<String> = three.iter().cloned().collect();
         let named: Vec<String> = self.harness.rng.pick(&all).cloned().into_iter().collect();
-        let (began, request) = (Instant::now(), cluster::resize(&self.bay, 2, &named, self.harness.rng.key()));
+        let began = Instant::now();
+        let request = cluster::resize(&self.bay, 2, &named, self.harness.rng.key());
         self.client.expect_success(&request, summary).await;
         let gone: BTreeSet<String> = named.into_iter().collect();
         let kept: BTreeSet<String> = three.difference(&gone).cloned().collect();
@@ -148,7 +152,8 @@ impl Run<'_> {
             return Ok(false);
         }
 
-        let (began, request) = (Instant::now(), cluster::delete(&self.bay, self.harness.rng.key()));
+        let began = Instant::now();
+        let request = cluster::delete(&self.bay, self.harness.rng.key());
         self.client.expect_success(&request, summary).await;
         Ok(self.kill_during((number, REMOVE, began), "", (&none, &none, 0), summary).await?.is_some())
     }

@@ -261,7 +261,9 @@ impl Cloud {
     /// Waits until the cloud has no resource of a deleted bay. Leaked or duplicated resources are violations.
     async fn gone(&self, bay: &str, before: &BTreeSet<String>, summary: &mut Summary) -> Result<bool, Error> {
         let leaks = async || {
-            let (now, trustees, keys) = (self.things().await?, self.trustees(bay).await?, self.keys(bay).await?);
+            let now = self.things().await?;
+            let trustees = self.trustees(bay).await?;
+            let keys = self.keys(bay).await?;
             Ok((trustees, now.difference(before).cloned().chain(keys).collect::<Vec<_>>()))
         };
         let (trustees, left) = Wait::every_ms(1000, LEFT).last(leaks, |(trustees, left)| *trustees == 0 && left.is_empty()).await?;
@@ -329,8 +331,11 @@ fn client(harness: &mut Harness, session: &Session) -> Result<ApiClient, Error> 
 
 /// Sends the boot signal for each new machine of a bay, because nothing boots in this cloud.
 fn boot(session: &Session, bay: &str) -> Load {
-    let (mut load, mut told) = (Load::default(), BTreeSet::new());
-    let (session, bay, stop) = (session.clone(), bay.to_owned(), load.stop_signal());
+    let mut load = Load::default();
+    let mut told = BTreeSet::new();
+    let session = session.clone();
+    let bay = bay.to_owned();
+    let stop = load.stop_signal();
     load.add(async move {
         while !stop.is_cancelled() {
             // Failures are retried in the next round.

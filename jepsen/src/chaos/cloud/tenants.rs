@@ -47,7 +47,8 @@ struct Attempts {
 pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Error> {
     let mut harness = cloud.harness(options, "tenants", &[("drivers.heat.tenant_projects", "true")]).await?;
     let mut engine = cloud.engine(&harness, KUBERNETES).await?;
-    let (mut summary, mut tenants) = (Summary::default(), Vec::new());
+    let mut summary = Summary::default();
+    let mut tenants = Vec::new();
     for name in TENANTS {
         tenants.extend(create_tenant(&mut harness, (cloud, name), &mut engine, &mut summary).await?);
     }

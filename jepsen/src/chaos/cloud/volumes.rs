@@ -40,7 +40,8 @@ pub(super) async fn run(options: &Options, cloud: &Cloud) -> Result<Summary, Err
     let mut harness = cloud.harness(options, "volumes", &[]).await?;
     let mut engine = cloud.engine(&harness, DOCKER).await?;
     let client = client(&mut harness, &cloud.user("demo").await?)?.with_attempt(LEFT).with_retry_limit(WORK);
-    let (mut summary, before) = (Summary::default(), cloud.things().await?);
+    let mut summary = Summary::default();
+    let before = cloud.things().await?;
     let bay = ask_for_bay(&mut harness, cloud, &client, &mut summary).await;
     let Some(bay) = bay else { return Ok(summary) };
     engine.stand_in(&client, &bay).await?;

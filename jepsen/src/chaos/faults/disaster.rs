@@ -27,7 +27,8 @@ pub(super) async fn strike(run: &mut FaultRun, disaster: &Disaster) -> Result<()
     let (victims, evidence) = match disaster {
         Disaster::MajorityLoss(loss) => lose_majority(run, loss).await?,
         Disaster::Restore(skews) => {
-            let (victims, key) = (run.harness.cluster.names(), KeyProbe::create(run).await?);
+            let victims = run.harness.cluster.names();
+            let key = KeyProbe::create(run).await?;
             let last = restore(run, skews).await?;
             run.transfer_leadership(&last).await?;
             key.check(run, "a restore").await?;
@@ -40,13 +41,15 @@ pub(super) async fn strike(run: &mut FaultRun, disaster: &Disaster) -> Result<()
 
 /// Returns the victims and the evidence. The members are started, but the operator has not acted yet.
 async fn lose_majority(run: &mut FaultRun, loss: &MajorityLoss) -> Result<(Vec<String>, Option<String>), Error> {
-    let (leader, mut victims) = (run.leader().await?, run.harness.cluster.names());
+    let leader = run.leader().await?;
+    let mut victims = run.harness.cluster.names();
     let members = victims.len();
     run.harness.rng.shuffle(&mut victims);
     victims.sort_by_key(|name| (*name == leader) != loss.hits_leader);
     let survivors = victims.split_off(loss.faults.len());
 
-    let (mut partition, cut) = (None, run.now());
+    let mut partition = None;
+    let cut = run.now();
     if loss.survivors == Survivors::Lagging {
         partition = Some(run.begin(FaultSpec::Partition, &survivors).await?);
         run.create_through(&victims, "before-copy", 1).await?;
@@ -102,7 +105,8 @@ async fn lose_majority(run: &mut FaultRun, loss: &MajorityLoss) -> Result<(Vec<S
 /// Keeps lagging survivors lagging. Entries that reached them after the victims' restart would put them in the situation of survivors that
 /// were cut off, with other permitted losses.
 async fn discard_undelivered(run: &mut FaultRun, victims: &[String], survivors: &[String]) -> Result<(), Error> {
-    let (testbed, cluster) = (&run.injector.testbed, &mut run.harness.cluster);
+    let testbed = &run.injector.testbed;
+    let cluster = &mut run.harness.cluster;
     let mut bytes = 0;
     for survivor in survivors {
         let address = testbed.host_of(cluster.member(survivor)?)?.address;
@@ -117,8 +121,10 @@ async fn discard_undelivered(run: &mut FaultRun, victims: &[String], survivors: 
 /// Saves a backup, loses the group, and rebuilds it on new hosts whose clocks are off by `skews`. Returns the last member.
 pub(super) async fn restore(run: &mut FaultRun, skews: &[i64]) -> Result<String, Error> {
     let [first, joiners @ ..] = skews else { return Err(Error::Setup("a restore needs a host".to_owned())) };
-    let (file, saved) = (run.harness.directory.join("group.backup"), run.now());
-    let (leader, members) = (run.leader().await?, run.harness.cluster.names());
+    let file = run.harness.directory.join("group.backup");
+    let saved = run.now();
+    let leader = run.leader().await?;
+    let members = run.harness.cluster.names();
     run.harness.cluster.tell(&leader, &["backup", "save", &file.display().to_string()]).await?;
     run.create_through(&members, "after-backup", CREATES_AT_RISK).await?;
     run.harness.cluster.kill_all().await?;

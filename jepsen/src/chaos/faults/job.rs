@@ -96,7 +96,8 @@ impl Job {
 
     /// Runs the job in a new sandbox. A sandbox that ends without a result gives the verdict unknown.
     async fn run_in_sandbox(&self) -> Result<RunResult, Error> {
-        let (directory, started) = (self.directory(), Instant::now());
+        let directory = self.directory();
+        let started = Instant::now();
         // Fails if the directory exists: members must not start on the data of an earlier campaign.
         fs::create_dir(&directory).map_err(Error::file("create", &directory))?;
         let result = match self.await_sandbox().await {
@@ -115,7 +116,8 @@ impl Job {
 
     async fn await_sandbox(&self) -> Result<RunResult, Error> {
         let failed = |reason: String| Error::Program { program: format!("chaos {}", Self::SUBCOMMAND), reason };
-        let (errors, result) = (self.directory().join("stderr.txt"), self.directory().join("result.json"));
+        let errors = self.directory().join("stderr.txt");
+        let result = self.directory().join("result.json");
         let mut command = sandbox::command(&std::env::current_exe().map_err(|error| failed(error.to_string()))?);
         command.arg(Self::SUBCOMMAND).arg(serde_json::to_string(self).map_err(|error| failed(error.to_string()))?);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&errors).map_err(Error::file("create", &errors))?);
@@ -128,7 +130,10 @@ impl Job {
     /// Runs the job in this process, which must be in a sandbox, and writes its report and its result.
     pub async fn execute(&self) -> Result<Verdict, Error> {
         let started = Instant::now();
-        let (mut summary, mut timeline, mut owner_changes, mut losses) = (Summary::default(), Timeline::default(), 0, Losses::default());
+        let mut summary = Summary::default();
+        let mut timeline = Timeline::default();
+        let mut owner_changes = 0;
+        let mut losses = Losses::default();
         match FaultRun::start(&self.options, &self.name(), self.settings()).await {
             Ok(mut run) => {
                 let outcome = match &self.task {
@@ -137,7 +142,8 @@ impl Job {
                 };
                 timeline = run.timeline();
                 owner_changes = run.backend.look(|_, journal| journal.changes_of_owner());
-                (summary, losses) = (run.summary, run.losses);
+                summary = run.summary;
+                losses = run.losses;
                 if let Err(error) = outcome {
                     summary.error("run", &error);
                 }

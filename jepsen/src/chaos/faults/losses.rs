@@ -23,7 +23,8 @@ use crate::{
 pub(super) async fn check(run: &mut FaultRun, recovered: bool, other: &[&str]) -> Result<(), Error> {
     sample_all(run).await;
     let lists = lists(run, recovered, other).await?;
-    let (events, samples) = (run.creates.finish()?, run.health.samples());
+    let events = run.creates.finish()?;
+    let samples = run.health.samples();
     let mut operations = operation::pair(&events);
     run.summary.findings(&health::check(&operations, &samples, &run.permitted_losses), &events);
 
@@ -40,10 +41,12 @@ pub(super) async fn check(run: &mut FaultRun, recovered: bool, other: &[&str]) -
     }
     let report = sets::check(&operations, &lists);
     run.summary.findings(&report.findings, &events);
-    let (accepted, undetectable) = (run.losses.accepted, run.losses.undetectable);
+    let accepted = run.losses.accepted;
+    let undetectable = run.losses.undetectable;
     let [acknowledged, refused, unknown, lost, twice] =
         [report.acknowledged, report.refused, report.unknown, report.lost, report.twice].map(|count| count as u64);
-    let (acknowledged, unknown) = (acknowledged + accepted + undetectable, unknown - accepted - undetectable);
+    let acknowledged = acknowledged + accepted + undetectable;
+    let unknown = unknown - accepted - undetectable;
     let mut table =
         Table::new("creates", &["acknowledged", "refused", "unknown", "lost", "duplicated", "accepted loss", "undetectable loss"]);
     table.row(&[acknowledged, refused, unknown, lost, twice, accepted, undetectable].map(|count| count.to_string()));

@@ -27,7 +27,8 @@ pub(super) const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Carries out a maintenance and records it as a fault.
 pub(super) async fn perform(run: &mut FaultRun, maintenance: Maintenance) -> Result<(), Error> {
-    let (began, leader) = (run.now(), run.leader().await?);
+    let began = run.now();
+    let leader = run.leader().await?;
     // The last one, because the first member has no join token.
     let follower = run.harness.cluster.names().into_iter().rfind(|name| *name != leader);
     let follower = follower.ok_or_else(|| Error::Setup("the group has no follower".to_owned()))?;
@@ -43,7 +44,8 @@ pub(super) async fn perform(run: &mut FaultRun, maintenance: Maintenance) -> Res
 /// Kills the leader in the joint configuration. Nobody repeats the command until a new leader has left that configuration.
 async fn interrupt_change(run: &mut FaultRun, change: Change, leader: &str, follower: &str) -> Result<Option<String>, Error> {
     let number = run.number(follower)?;
-    let (mut command, mut voter) = (vec!["member".to_owned(), format!("{change:?}").to_lowercase(), number.clone()], follower.to_owned());
+    let mut command = vec!["member".to_owned(), format!("{change:?}").to_lowercase(), number.clone()];
+    let mut voter = follower.to_owned();
     match change {
         Change::Demote => {}
         Change::Promote => drop(run.harness.cluster.tell(leader, &["member", "demote", &number]).await?),
@@ -56,7 +58,8 @@ async fn interrupt_change(run: &mut FaultRun, change: Change, leader: &str, foll
     others.retain(|member| &*member.name != leader);
     let names: Vec<String> = others.iter().map(|member| member.name.to_string()).collect();
     let slow = run.begin(FaultSpec::SlowDisk(SLOW_FSYNC), &names).await?;
-    let (console, arguments) = (run.harness.cluster.console(), command.iter().map(String::as_str).collect::<Vec<_>>());
+    let console = run.harness.cluster.console();
+    let arguments = command.iter().map(String::as_str).collect::<Vec<_>>();
     // The command goes to the leader itself: another member would retry it with the next leader.
     let mut request = Box::pin(console.tell(leader, &arguments));
     tokio::select! {
@@ -76,7 +79,8 @@ async fn interrupt_change(run: &mut FaultRun, change: Change, leader: &str, foll
     members.retain(|member| change != Change::Replace || &*member.name != follower);
     let command = command.join(" ");
     if !await_joint(&members, false, JOINT_ENDS_WITHIN).await {
-        let (limit, status) = (JOINT_ENDS_WITHIN.as_secs(), console.status(leader).await);
+        let limit = JOINT_ENDS_WITHIN.as_secs();
+        let status = console.status(leader).await;
         let health = status.health();
         run.summary
             .finding(format!("the joint configuration of `{command}` stays {limit} s after its leader was killed; status: {health}"));
@@ -111,7 +115,8 @@ async fn reuse_token(run: &mut FaultRun, follower: &str) -> Result<String, Error
     let mut clone = run.harness.cluster.duplicate(follower, host)?;
     clone.spawn(&[])?;
     Wait::every_ms(50, REFUSED_WITHIN).holds(async || Ok(!clone.program.is_running() || admin::is_ready(&clone.endpoint).await)).await?;
-    let (code, message) = (clone.program.unexpected_exit().and_then(|status| status.code()), clone.program.last_line());
+    let code = clone.program.unexpected_exit().and_then(|status| status.code());
+    let message = clone.program.last_line();
     if code.is_none_or(|code| code == 0) || !names_a_problem(&message) {
         run.summary.finding(format!("a second host with the used token of {follower} did not exit with a clear error: {message}"));
     }

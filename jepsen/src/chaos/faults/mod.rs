@@ -141,7 +141,9 @@ async fn supervise(title: &str, options: &Options, jobs: Vec<Job>, parallel: u8)
     let mut running = stream::iter(jobs.iter().enumerate())
         .map(|(position, job)| async move { (position, job.run().await) })
         .buffer_unordered(parallel.into());
-    let (mut by_position, mut results, mut repeated) = (BTreeMap::new(), Vec::new(), Vec::new());
+    let mut by_position = BTreeMap::new();
+    let mut results = Vec::new();
+    let mut repeated = Vec::new();
     while let Some((position, result)) = running.next().await {
         let (result, attempts) = result?;
         if attempts > 1 {

@@ -51,7 +51,8 @@ pub(super) async fn recover(run: &mut FaultRun, fault: &MajorityFault, announcem
         copies.max().ok_or_else(|| Error::Setup("`recover` can read no data directory".to_owned()))?;
 
     // The last entries of a lagging survivor were never committed, so their indexes say nothing about the victims' writes.
-    let (now, kept_index) = (run.now(), if fault.victims.contains(chosen) { last_index } else { 0 });
+    let now = run.now();
+    let kept_index = if fault.victims.contains(chosen) { last_index } else { 0 };
     let accepted = |acknowledged, kept_index| PermittedLoss { reason: Reason::Accepted, acknowledged, kept_index, from: now };
     run.permitted_losses.push(accepted(fault.unreplicated.clone(), kept_index));
     run.permitted_losses.extend(fault.diverges_from.filter(|_| conflict).map(|since| accepted(since..now, 0)));

@@ -88,10 +88,13 @@ enum Group {
 }
 
 async fn await_members(run: &mut FaultRun) -> Result<Group, Error> {
-    let (deadline, mut restarted, mut last_served) = (Instant::now() + RECOVERY, BTreeSet::new(), Instant::now());
+    let deadline = Instant::now() + RECOVERY;
+    let mut restarted = BTreeSet::new();
+    let mut last_served = Instant::now();
     loop {
         run.injector.collect_exits(&mut run.harness.cluster).await?;
-        let (mut running, mut stopped) = (Vec::new(), Vec::new());
+        let mut running = Vec::new();
+        let mut stopped = Vec::new();
         for member in run.harness.cluster.members() {
             let name = member.endpoint.name.to_string();
             if member.program.unexpected_exit().is_none() && !member.program.is_running() {
@@ -118,7 +121,8 @@ async fn await_members(run: &mut FaultRun) -> Result<Group, Error> {
             return Ok(Group::Halted { announcement });
         }
         if Instant::now() >= deadline {
-            let (limit, failures) = (RECOVERY.as_secs(), failures.join("; "));
+            let limit = RECOVERY.as_secs();
+            let failures = failures.join("; ");
             let console = run.harness.cluster.console();
             let describe = async |member: &Endpoint| format!("{}: {}", member.name, console.status(&member.name).await);
             let statuses = join_all(running.iter().map(describe)).await.join("; ");
@@ -176,7 +180,8 @@ mod tests {
     #[test]
     fn an_exit_needs_a_cause_a_status_and_a_message() {
         let accepted = |code, message: &str, after_storage_fault| {
-            let (member, message) = ("n1".to_owned(), message.to_owned());
+            let member = "n1".to_owned();
+            let message = message.to_owned();
             objection(&MemberExit { member, noticed: 0, code, message, after_storage_fault, after_wrong_certificate: true }).is_none()
         };
         let clear = "jeroboam: the log is damaged";

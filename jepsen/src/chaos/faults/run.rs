@@ -154,7 +154,8 @@ impl FaultRun {
 
     /// Makes a member the leader. A transfer can fail on a busy machine, so it is repeated.
     pub(super) async fn transfer_leadership(&mut self, to: &str) -> Result<(), Error> {
-        let (number, started) = (self.number(to)?, Instant::now());
+        let number = self.number(to)?;
+        let started = Instant::now();
         while self.leader().await? != to {
             let outcome = self.harness.cluster.tell(to, &["member", "transfer-leader", &number]).await;
             if started.elapsed() > ELECTION {

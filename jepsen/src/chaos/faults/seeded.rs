@@ -191,7 +191,8 @@ fn is_installed(run: &FaultRun, played: &Played, index: usize) -> bool {
 
 /// Plays the faults of a schedule. `original` maps their indexes to those in the run's schedule.
 async fn play(run: &mut FaultRun, schedule: &Schedule, original: impl Fn(usize) -> usize, played: &mut Played) -> Result<(), Error> {
-    let (start, mut begun) = (Instant::now(), BTreeMap::new());
+    let start = Instant::now();
+    let mut begun = BTreeMap::new();
     for (at, index, action) in schedule.actions() {
         sleep_until(start + at).await;
         match (action, begun.get(&index)) {

@@ -151,7 +151,8 @@ impl Fuzz<'_> {
     /// Rounds of one role, each against the next member and under the next seed, until it has asked often enough.
     async fn role(&self, role: Role, wanted: u64, tell: impl Fn(u64)) -> Result<Report, Error> {
         let path = self.directory.join(format!("{}.jsonl", role.name));
-        let (mut report, mut empty) = (Report::default(), 0);
+        let mut report = Report::default();
+        let mut empty = 0;
         for (round, base) in (0_u64..).zip(self.bases.iter().cycle()) {
             if report.calls() >= wanted {
                 break;
@@ -192,7 +193,8 @@ impl Fuzz<'_> {
 }
 
 fn arguments(role: Role, base: &str, seed: u64) -> Vec<String> {
-    let (time, timeout) = (ROUND.as_secs(), (SLOW * 2).as_secs());
+    let time = ROUND.as_secs();
+    let timeout = (SLOW * 2).as_secs();
     // Without generated security parameters, requests keep the given role.
     let line = format!(
         "run {base}/openapi.json --url {base} --seed {seed} --max-time {time} --request-timeout {timeout} --workers 1 --mode all

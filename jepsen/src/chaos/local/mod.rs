@@ -52,7 +52,8 @@ pub async fn run(options: &Options, image: &str) -> Result<Summary, Error> {
     let request = cluster::template(fields, harness.rng.key());
     let fields = json!({"name": "local", "cluster_template_id": harness.api_client.create(&request).await?, "node_count": 1});
     let request = cluster::create(fields, harness.rng.key());
-    let (bay, progress) = (harness.api_client.create(&request).await?, Progress::new("local", PHASES));
+    let bay = harness.api_client.create(&request).await?;
+    let progress = Progress::new("local", PHASES);
     let table = Table::new("Kubernetes on this host", &["phase", "correct", "took, s"]);
     let mut run = Run { harness: &mut harness, bay, progress, phases: (0, Instant::now()), served: 0, table, summary: Summary::default() };
     let outcome = Box::pin(run.life()).await;
@@ -87,8 +88,10 @@ impl Run<'_> {
 
     /// Rotates the CAs and returns a user with a certificate from the new one.
     async fn rotate(&mut self, old: &Value) -> Result<User, Error> {
-        let (user, containers) = (User::new(old, old)?, "/status/containerStatuses/0/containerID");
-        let (before, master) = (user.column(PODS, containers).await?, self.machine(0).await?);
+        let user = User::new(old, old)?;
+        let containers = "/status/containerStatuses/0/containerID";
+        let before = user.column(PODS, containers).await?;
+        let master = self.machine(0).await?;
         self.change(Method::PATCH, format!("/v1/certificates/{}", self.bay), None).await?;
         let (asked, killed) = tokio::join!(ask_until_new(&user, &master), async {
             for phase in ["both", "new"] {
@@ -100,7 +103,8 @@ impl Run<'_> {
         killed?;
         self.served = asked.iter().filter(|served| **served).count() as u64;
         let new = self.kubeconfig().await?;
-        let (user, former) = (User::new(&new, &new)?, User::new(old, &new)?);
+        let user = User::new(&new, &new)?;
+        let former = User::new(old, &new)?;
         let promises = [
             (!asked.contains(&false), "a certificate of the old CA is accepted while both CAs are trusted"),
             (former.get("namespaces/default").await?.0 == 401, "the old certificate is refused afterwards"),
@@ -145,7 +149,8 @@ impl Run<'_> {
 
     /// Checks that Docker and the API server have the same `count` machines, and that the bay is healthy.
     async fn agreed(&mut self, phase: &str, user: &User, count: usize) -> Result<(), Error> {
-        let (here, nodes) = (self.machines().await?, user.column("nodes", "/metadata/name").await?);
+        let here = self.machines().await?;
+        let nodes = user.column("nodes", "/metadata/name").await?;
         let shown = async || cluster::show(self.harness.api_client.roster(), &self.bay).await.map(Option::unwrap_or_default);
         until("the bay to be healthy", async || Ok(cluster::text(&shown().await?, "health_status") == "HEALTHY")).await?;
         self.row(phase, here.len() == count && here == nodes);
@@ -202,7 +207,8 @@ impl Run<'_> {
 
 /// Sends requests until the master trusts only the new CA. Returns the success of each one that finished before then.
 async fn ask_until_new(user: &User, master: &str) -> Vec<bool> {
-    let (mut asked, end) = (Vec::new(), Instant::now() + WORK);
+    let mut asked = Vec::new();
+    let end = Instant::now() + WORK;
     loop {
         let served = user.is_served().await;
         if is_in_rotation_phase(master, "new").await || Instant::now() > end {

@@ -59,7 +59,9 @@ pub(super) struct ExpiringBays {
 impl ExpiringBays {
     pub(super) fn new(api_client: ApiClient, backend: Arc<Backend>, model: &str, mut rng: RandomSource) -> Self {
         let made = Arc::new(Mutex::new(Vec::new()));
-        let (api_client, model, bays) = (api_client.with_retry_limit(Duration::from_secs(30)), model.to_owned(), Arc::clone(&made));
+        let api_client = api_client.with_retry_limit(Duration::from_secs(30));
+        let model = model.to_owned();
+        let bays = Arc::clone(&made);
         let maker = async move {
             for number in 0..MOST {
                 let name = format!("doomed-{number}-{}", rng.between(0, 1_000_000));

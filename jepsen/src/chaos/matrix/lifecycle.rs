@@ -109,7 +109,8 @@ pub(super) struct Lifecycle {
 impl Lifecycle {
     /// Returns the task that runs the lifecycle, and its handle. The task returns its cell and, if the bay was created, its uuid.
     pub(super) fn start(mut self, held: bool) -> (impl Future<Output = (usize, Option<String>)>, LifecycleHandle) {
-        let ((running, progress), (hold, released)) = (watch::channel(None), oneshot::channel());
+        let (running, progress) = watch::channel(None);
+        let (hold, released) = oneshot::channel();
         self.api_client = self.api_client.with_attempt(Duration::from_secs(20)).with_retry_limit(LIMIT);
         let task = async move {
             let bay = self.bay().await.ok();

@@ -169,7 +169,9 @@ async fn all_runners(options: &Options, plan: &Plan, cells: &[Cell], outcomes: &
     for (behind, share) in shares(cells, plan.parallel.max(1)) {
         let queue: Queue = Arc::new(Mutex::new(ordered(cells, behind, &mut rng)));
         for number in 0..share {
-            let (options, queue, outcomes) = (options.clone(), Arc::clone(&queue), outcomes.clone());
+            let options = options.clone();
+            let queue = Arc::clone(&queue);
+            let outcomes = outcomes.clone();
             workers.push(Work { options, behind, number, queue, outcomes, progress: Arc::clone(&progress) });
         }
     }

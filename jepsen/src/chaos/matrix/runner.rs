@@ -73,7 +73,8 @@ impl CellRunner {
     /// Starts the members in a directory called `name`.
     pub(super) async fn start(options: &Options, name: &str, behind: BackendKind, outcomes: Outcomes) -> Result<Self, Error> {
         let audit = options.directory.join(format!("{name}-audit.jsonl")).display().to_string();
-        let (lease, kept) = (format!("{}ms", LEASE.as_millis()), KEPT.to_string());
+        let lease = format!("{}ms", LEASE.as_millis());
+        let kept = KEPT.to_string();
         let mut keys = vec![
             ("conductor.lease", lease.as_str()),
             ("conductor.margin", "500ms"),

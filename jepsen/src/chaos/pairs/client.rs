@@ -71,7 +71,8 @@ impl Client {
             return sleep(PAUSE).await;
         }
         self.count += 1;
-        let (name, value) = (format!("{}-{}", self.name, self.count), self.count);
+        let name = format!("{}-{}", self.name, self.count);
+        let value = self.count;
         let write = match &object {
             None => kind.make(&self.fixture, &name, value),
             Some(object) if self.rng.percent(25) => kind.remove(object),
@@ -162,7 +163,8 @@ impl Client {
     async fn both(&mut self, request: &Request) -> Vec<Reply> {
         let started = Instant::now();
         let mut members = self.roster.all();
-        let (all, first) = (members.len(), self.rng.between(0, members.len() as u64));
+        let all = members.len();
+        let first = self.rng.between(0, members.len() as u64);
         members.rotate_left(usize::try_from(first).unwrap_or(0).min(all));
         let mut replies: Vec<Reply> = Vec::new();
         while replies.len() < 2 && started.elapsed() < BOTH && !members.is_empty() {

@@ -62,7 +62,8 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let seen = Shared::default();
     let mut load = Load::default();
     for (number, fixture) in fixtures.into_iter().enumerate() {
-        let (roster, clock) = (harness.api_client.roster().clone(), harness.recorder.clock());
+        let roster = harness.api_client.roster().clone();
+        let clock = harness.recorder.clock();
         let rng = harness.rng.fork(&format!("client-{number}"));
         let client = Client::new(format!("pair-{number}"), (front.clone(), roster), (clock, rng), fixture, (&Kind::ALL, seen.clone()));
         load.add(client.run(load.stop_signal()));
@@ -86,7 +87,8 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
 /// Kills the leader again and again until there are pairs and kills enough; the moments of the kills.
 async fn kill(harness: &mut Harness, plan: Plan, seen: &Shared) -> Result<Vec<u64>, Error> {
     let progress = Progress::new("pairs", plan.pairs);
-    let (started, mut kills) = (Instant::now(), Vec::new());
+    let started = Instant::now();
+    let mut kills = Vec::new();
     loop {
         let pairs = lock(seen).pairs.len() as u64;
         if pairs >= plan.pairs && kills.len() as u64 >= plan.kills {

@@ -70,7 +70,9 @@ fn member(world: &World, behind: usize) -> Router {
 async fn play(behind: usize) -> Observations {
     let world = World::default();
     let (roster, _servers) = serve([0, 0, behind].map(|behind| member(&world, behind))).await;
-    let (seen, addresses, rng) = (Shared::default(), (roster.first().unwrap(), roster), (Clock::start(), RandomSource::seeded(7)));
+    let seen = Shared::default();
+    let addresses = (roster.first().unwrap(), roster);
+    let rng = (Clock::start(), RandomSource::seeded(7));
     let mut client = Client::new("c".to_owned(), addresses, rng, Fixture::default(), (&[Kind::Baymodel], seen.clone()));
     for _ in 0..60 {
         client.step().await;

@@ -36,7 +36,8 @@ impl Clients {
             Traffic::Populate => {
                 let template = harness.create_template("clusters").await?;
                 for number in 0..CLUSTERS {
-                    let (bay, private) = (harness.create_bay(&format!("cluster-{number}"), &template).await?, harness.rng.key());
+                    let bay = harness.create_bay(&format!("cluster-{number}"), &template).await?;
+                    let private = harness.rng.key();
                     let body = json!({"name": "pair", "bay_uuid": bay, "certificate": "public", "private_key": private});
                     let request = Request::change(Method::POST, "/v1/x509keypairs", Some(body), harness.rng.key());
                     self.secrets.push((harness.api_client.create(&request).await?, private));
@@ -44,7 +45,8 @@ impl Clients {
             }
             Traffic::Write => {
                 // A second stream needs other names and idempotency keys.
-                let (prefix, creates) = (harness.rng.key(), Creates::new(harness.api_client.clone(), harness.recorder.clone()));
+                let prefix = harness.rng.key();
+                let creates = Creates::new(harness.api_client.clone(), harness.recorder.clone());
                 creates.run_serially(&mut self.load, prefix.clone(), PAUSE, harness.rng.fork(&prefix));
             }
             Traffic::Pause => {

@@ -67,7 +67,8 @@ impl Run<'_> {
 
     /// Awaits some work of a step, and kills when the time has come. Dropping a command's future kills its process.
     pub(super) async fn interruptible<T>(&mut self, is_command: bool, work: impl Future<Output = T>) -> Result<T, Error> {
-        let (mut work, started) = (Box::pin(work), Instant::now());
+        let mut work = Box::pin(work);
+        let started = Instant::now();
         let Interrupter { spent, involves_members, .. } = self.interrupter;
         let left = match &self.interrupter.pending {
             Some(Kill::Command(at)) if is_command => at.saturating_sub(spent.commands),
@@ -79,12 +80,14 @@ impl Run<'_> {
             (Err(_), Some(Kill::Members(_, victims))) => {
                 // A victim that does not run yet is killed as soon as it does.
                 if self.kill_and_restart(&victims).await? {
-                    (self.interrupter.pending, self.interrupter.has_killed) = (None, true);
+                    self.interrupter.pending = None;
+                    self.interrupter.has_killed = true;
                 }
                 work.await
             }
             (Err(_), _) => {
-                (self.interrupter.pending, self.interrupter.has_killed) = (None, true);
+                self.interrupter.pending = None;
+                self.interrupter.has_killed = true;
                 return Err(failure("KILLED the command"));
             }
         };

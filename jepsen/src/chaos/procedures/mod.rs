@@ -76,7 +76,8 @@ struct Outcome {
 
 /// Runs the campaign.
 pub async fn run(options: &Options, plan: &Plan) -> Result<Summary, Error> {
-    let (mut summary, mut procedures) = (Summary::default(), catalog::all());
+    let mut summary = Summary::default();
+    let mut procedures = catalog::all();
     if plan.previous.is_none() {
         procedures.retain(|procedure| !procedure.before.iter().any(|step| step.actions.contains(&Action::Install(Release::Previous))));
         summary.note("left out without --previous: upgrade, roll-back");
@@ -144,7 +145,8 @@ impl Campaign {
     }
 
     async fn run_case(&self, case: Case<'_>, expected: Timing) -> Outcome {
-        let (name, mut outcome) = (case.to_string().replace('/', "."), Outcome::default());
+        let name = case.to_string().replace('/', ".");
+        let mut outcome = Outcome::default();
         let directory = self.options.directory.join(&name);
         let remove = || fs::remove_dir_all(&directory).map_err(Error::file("remove", &directory));
         let tries = async {

@@ -67,7 +67,8 @@ impl Run<'_> {
 
     /// Draws a running member other than the host's, if there is one.
     fn other_cli(&mut self, host: Host) -> Result<Cli, Error> {
-        let (own, mut others) = (self.name(host), self.running());
+        let own = self.name(host);
+        let mut others = self.running();
         others.retain(|name| *name != own);
         Ok(self.harness.cluster.member(self.harness.rng.pick(&others).unwrap_or(&own))?.cli())
     }
@@ -106,7 +107,8 @@ impl Run<'_> {
             self.numbers.insert(host, invited["member"].as_u64().unwrap_or(0));
             self.invited = invited["token"].as_str().map(str::to_owned);
         }
-        let (members, own) = (self.query(host, "member list").await?, self.number(host));
+        let members = self.query(host, "member list").await?;
+        let own = self.number(host);
         require(rows(&members).any(|row| row["number"] == own), "the invited member is not listed")?;
         for unused in rows(&members).filter(|row| row["role"] == "invited" && row["number"] != own) {
             self.remote(host, &format!("member remove {}", unused["number"])).await?;
@@ -135,7 +137,8 @@ impl Run<'_> {
     }
 
     fn configure(&mut self, host: Host, config: Config) -> Result<(), Error> {
-        let (mut placement, mut entry) = (self.placement(host), Entry::Nothing);
+        let mut placement = self.placement(host);
+        let mut entry = Entry::Nothing;
         match config {
             Config::WithoutToken => return self.harness.cluster.set_entry(&self.name(host), &entry),
             Config::Bootstrap => entry = Entry::Bootstrap,
@@ -165,7 +168,8 @@ impl Run<'_> {
 
     /// Polls often, so that the step ends while a new member is still catching up.
     async fn applies_beyond(&mut self, host: Host, index: u64) -> Result<(), Error> {
-        let (endpoint, started) = (self.member(host)?.endpoint.clone(), Instant::now());
+        let endpoint = self.member(host)?.endpoint.clone();
+        let started = Instant::now();
         while self.member(host)?.program.is_running() && started.elapsed() < LIMIT {
             let applied = self.interruptible(false, admin::status(&endpoint)).await?.map_or(0, |status| status.applied);
             if applied > index {
@@ -178,7 +182,8 @@ impl Run<'_> {
 
     async fn stop(&mut self, names: &[String]) -> Result<(), Error> {
         for name in names {
-            let (started, mut signalled) = (Instant::now(), None);
+            let started = Instant::now();
+            let mut signalled = None;
             while self.running().contains(name) {
                 require(started.elapsed() < LIMIT, format!("{name} still runs"))?;
                 // One signal for each process: a kill may have brought another, and a second signal would cut the shutdown short.
@@ -199,7 +204,8 @@ impl Run<'_> {
     }
 
     pub(super) async fn observe(&mut self, host: Host, condition: Condition) -> Result<(), Error> {
-        let (number, members) = (self.number(host), self.harness.cluster.names().len());
+        let number = self.number(host);
+        let members = self.harness.cluster.names().len();
         match condition {
             Condition::Healthy => {
                 let cli = self.member(host)?.cli();

@@ -111,7 +111,8 @@ impl<'a> Run<'a> {
     /// Repeats an attempt while it fails with [`Error::Program`]. A member that exits by itself ends the case.
     pub(super) async fn until_done(&mut self, what: &str, attempt: impl AsyncFn(&mut Self) -> Result<(), Error>) -> Result<(), Error> {
         self.note(what)?;
-        let (started, mut last) = (Instant::now(), String::new());
+        let started = Instant::now();
+        let mut last = String::new();
         while started.elapsed() < LIMIT {
             for member in self.harness.cluster.members() {
                 member.program.unexpected_exit().map_or(Ok(()), |status| Err(member.program.ended(status)))?;

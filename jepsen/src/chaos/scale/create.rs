@@ -17,8 +17,11 @@ const COMPLETE: Duration = Duration::from_secs(1800);
 /// Creates the bays and waits until they are complete.
 pub(super) async fn measure(run: &mut Run<'_>, figures: &mut Figures) -> Result<(), Error> {
     figures.lease = run.options.lease().as_secs_f64();
-    let (before, entries, calls) = (processors(run)?, run.harness.cluster.applied().await, calls(run));
-    let (started, wait) = (Instant::now(), Wait::every_ms(250, COMPLETE));
+    let before = processors(run)?;
+    let entries = run.harness.cluster.applied().await;
+    let calls = calls(run);
+    let started = Instant::now();
+    let wait = Wait::every_ms(250, COMPLETE);
     hang::create_all(&run.harness.api_client, &mut run.harness.rng, &run.model, "scale-", run.bays).await?;
     let accepted = started.elapsed();
     wait.until("all bays to reach CREATE_COMPLETE", async || Ok(all_complete(run).await)).await?;

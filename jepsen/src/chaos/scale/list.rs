@@ -23,7 +23,8 @@ pub(super) async fn measure(run: &mut Run<'_>, figures: &mut Figures) -> Result<
     let names = run.harness.cluster.names();
     let name = names.iter().find(|name| **name != leader).unwrap_or(&leader).clone();
     let member = run.harness.cluster.member(&name)?;
-    let (endpoint, before) = (member.endpoint.clone(), member.program.cpu()?);
+    let endpoint = member.endpoint.clone();
+    let before = member.program.cpu()?;
     let mut times = Vec::new();
     for _ in 0..PAGE.1 {
         let started = Instant::now();

@@ -71,7 +71,8 @@ async fn reowned(run: &Run<'_>, owned: &BTreeMap<String, u64>) -> Result<(), Err
 
 /// Asks for an even share for all, as an operator does after a repair, and waits until it is there.
 async fn even_again(run: &mut Run<'_>, figures: &mut Figures) -> Result<(), Error> {
-    let (started, wait) = (Instant::now(), Wait::every_ms(1000, EVEN));
+    let started = Instant::now();
+    let wait = Wait::every_ms(1000, EVEN);
     run.harness.cluster.rebalance().await?;
     let is_even = async || {
         let counts = run.harness.cluster.ownership().await.iter().counts_by(|row| row.member);
@@ -91,7 +92,8 @@ pub(super) async fn at_work(run: &mut Run<'_>, figures: &mut Figures) -> Result<
     let victim = Target::Follower.find(&run.harness.cluster, &mut run.harness.rng).await?;
     let uuids = hang::create_all(&run.harness.api_client, &mut run.harness.rng, &run.model, "open-", more).await?;
     let open = under_way(run, &victim, &uuids).await?;
-    let (started, wait) = (Instant::now(), Wait::every_ms(250, COMPLETE));
+    let started = Instant::now();
+    let wait = Wait::every_ms(250, COMPLETE);
     Fault::Kill.install(&mut run.harness.cluster, &victim, &run.harness.recorder)?;
     Wait::every_ms(20, OWNERLESS).until("the new owners to resume the killed member's creates", async || Ok(gone_on(run, &open))).await?;
     figures.put(Figure::Open, number(open.len()), 0);

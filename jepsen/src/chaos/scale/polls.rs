@@ -53,12 +53,14 @@ pub(super) async fn measure(run: &Run<'_>, figures: &mut Figures) -> u64 {
 /// Checks the timing of every poll in a window.
 pub(super) fn judge<'a>(bays: impl Iterator<Item = &'a Polls>, began: u64, until: u64) -> PollReport {
     let mut judged = PollReport::default();
-    let (least, most) = (nanos(DUE.0.saturating_sub(JITTER)), nanos(DUE.1 + JITTER + LATE_TOLERANCE));
+    let least = nanos(DUE.0.saturating_sub(JITTER));
+    let most = nanos(DUE.1 + JITTER + LATE_TOLERANCE);
     for bay in bays {
         judged.polls += bay.polls.len();
         judged.members = judged.members.max(bay.members.len());
         let mut last: BTreeMap<u64, u64> = BTreeMap::new();
-        let (mut late, mut before) = (false, began);
+        let mut late = false;
+        let mut before = began;
         for poll in &bay.polls {
             if let Some(earlier) = last.insert(poll.epoch, poll.at) {
                 judged.early += usize::from(poll.at.saturating_sub(earlier) < least);

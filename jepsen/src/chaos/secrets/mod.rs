@@ -75,11 +75,14 @@ pub async fn run(options: &Options, plan: Plan) -> Result<Summary, Error> {
     let script = Script { stack: (Duration::from_millis(50), Duration::from_millis(400)), ..Script::default() };
     let tuning = [("api.default_quota", "1000000"), ("secrets.key_reload", "50ms"), ("log.filter", TALKATIVE)];
     let (mut harness, backend) = Harness::with_cloud(options, "secrets", 3, &tuning, (script, Journal::of_changes())).await?;
-    let (secret, open) = (Needles::default(), Needles::default());
+    let secret = Needles::default();
+    let open = Needles::default();
     let mut lives = Run { harness: &mut harness, backend: &backend, bays: Vec::new(), secret, open, moved: 0 };
     let mut summary = Summary::default();
     let reads = lives.all(plan, &mut summary).await?;
-    let (mut secret, open, moved) = (lives.secret, lives.open, lives.moved);
+    let mut secret = lives.secret;
+    let open = lives.open;
+    let moved = lives.moved;
     harness.final_checks(&mut summary).await?;
     outside::judge(&backend, &harness.directory, &mut summary)?;
 
@@ -177,7 +180,8 @@ impl Run<'_> {
     async fn plant(&mut self, summary: &mut Summary) -> Vec<Pair> {
         let mut pairs = Vec::new();
         for bay in &self.bays {
-            let (private, public) = (canary(&mut self.harness.rng), canary(&mut self.harness.rng));
+            let private = canary(&mut self.harness.rng);
+            let public = canary(&mut self.harness.rng);
             let body = json!({"name": "pair", "bay_uuid": bay, "certificate": public, "private_key": private});
             let request = Request::change(Method::POST, "/v1/x509keypairs", Some(body), self.harness.rng.key());
             let Some(reply) = self.harness.api_client.expect_success(&request, summary).await else { continue };
@@ -213,7 +217,8 @@ impl Run<'_> {
 
     /// Rotates the master key and the data keys while secrets are read through every member.
     async fn replace_key(&mut self, pairs: &Arc<Vec<Pair>>) -> Result<Reads, Error> {
-        let (mut load, reads) = (Load::default(), Arc::new(Mutex::new(Reads::default())));
+        let mut load = Load::default();
+        let reads = Arc::new(Mutex::new(Reads::default()));
         for member in self.harness.api_client.roster().all() {
             load.add(read(member, Arc::clone(pairs), Arc::clone(&reads), load.stop_signal()));
         }
@@ -268,7 +273,9 @@ pub(super) fn judge(
     let mut known = 0;
     for place in places {
         let all = files(&directory.join(place))?;
-        let (mut bytes, mut hits, mut plain) = (0, 0_u64, 0_u64);
+        let mut bytes = 0;
+        let mut hits = 0_u64;
+        let mut plain = 0_u64;
         for file in &all {
             let text = std::fs::read(file).map_err(Error::file("read", file))?;
             bytes += text.len();

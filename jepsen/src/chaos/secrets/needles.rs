@@ -148,7 +148,8 @@ AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
     #[test]
     fn no_two_canaries_are_the_same() {
         let mut rng = RandomSource::seeded(1);
-        let (one, two) = (canary(&mut rng), canary(&mut rng));
+        let one = canary(&mut rng);
+        let two = canary(&mut rng);
         assert!(one != two && one.len() == 48, "{one}");
     }
 }

@@ -73,7 +73,8 @@ pub async fn run(options: &Options, previous: &Path) -> Result<Summary, Error> {
 
 impl Run {
     async fn scenario(&mut self) -> Result<(), Error> {
-        let (previous, current) = (self.previous.clone(), self.current.clone());
+        let previous = self.previous.clone();
+        let current = self.current.clone();
         let token = self.harness.cluster.invite().await?;
         let held = self.step("previous release", async |_| Ok(())).await?;
         self.hand_over_clusters(true).await?;
@@ -186,7 +187,8 @@ impl Run {
             summary.finding(format!("{} requests for bays had no outcome", bays.unknown()));
         }
         let failed = (report.failed() + bays.refusals().len()) as u64 + bays.unknown();
-        let (templates, created) = (report.acknowledged as u64, bays.expected_states().len() as u64);
+        let templates = report.acknowledged as u64;
+        let created = bays.expected_states().len() as u64;
         let mut writes = Table::new("writes", &["templates", "bays", "failed", "lost", "duplicated"]);
         writes.row(&[templates, created, failed, report.lost as u64, report.twice as u64].map(|count| count.to_string()));
         summary.table(writes);
@@ -230,7 +232,8 @@ async fn late_rollback(cluster: &mut Cluster, name: &str, (previous, current): (
     let program = &mut cluster.member(name)?.program;
     program.set_binary(previous);
     program.start()?;
-    let (status, message) = (program.wait(LIMIT).await?, program.last_line());
+    let status = program.wait(LIMIT).await?;
+    let message = program.last_line();
     program.set_binary(current);
     if status.success() || !message.contains("cluster version") {
         cluster.complain(format!("the previous release exited on finalized data with {status}: {message}"));

@@ -41,7 +41,8 @@ fn first(evidence: &Value, kind: &str) -> String {
 }
 
 fn with(evidence: &Value, pointer: &str, value: Value) -> Value {
-    let (mut changed, (parent, name)) = (evidence.clone(), pointer.rsplit_once('/').unwrap());
+    let mut changed = evidence.clone();
+    let (parent, name) = pointer.rsplit_once('/').unwrap();
     match changed.pointer_mut(parent).unwrap() {
         Value::Array(items) if name == "-" => items.push(value),
         Value::Array(items) => items[name.parse::<usize>().unwrap()] = value,

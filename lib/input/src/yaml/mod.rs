@@ -88,7 +88,8 @@ pub fn document(text: &str) -> Result<Option<Node>, Error> {
 
 /// The parser often stops a few lines away from the mistake, so the lines around its position are searched for a known cause.
 fn syntax_error(text: &str, failure: &ScanError) -> Error {
-    let (line, message) = (failure.marker().line(), failure.info());
+    let line = failure.marker().line();
+    let message = failure.info();
     let nearby = || (1..).zip(text.lines()).skip(line.saturating_sub(NEARBY_LINES + 1)).take(2 * NEARBY_LINES + 1);
     let tab = nearby().find(|(number, source)| *number >= line && source.trim_start_matches(' ').starts_with('\t'));
     if let Some((number, _)) = tab.filter(|_| message.contains("tab")) {

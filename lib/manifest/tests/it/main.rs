@@ -110,7 +110,8 @@ async fn server_responses_are_bounded() {
 async fn silent_server_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let (began, reach) = (Instant::now(), here());
+    let began = Instant::now();
+    let reach = here();
     let (words, held) = tokio::join!(refused(&url, &reach), async { listener.accept().await.unwrap() });
     assert!(words.contains("timed out after 10 s") || words.contains("connection was lost"), "{words}");
     assert!(began.elapsed() < Duration::from_secs(15));

@@ -160,13 +160,15 @@ impl Profile {
     }
 
     fn transport(&self, limits: Limits) -> Result<HttpTransport, Error> {
-        let (insecure, authorities) = (self.is_insecure(), self.authorities()?);
+        let insecure = self.is_insecure();
+        let authorities = self.authorities()?;
         let mut identity = None;
         if let Some(certificate) = self.read_pem("cert", pem::certificates)? {
             let key = self.read_pem(if self.get("key").is_some() { "key" } else { "cert" }, pem::private_key)?.unwrap_or_default();
             identity = Some(input::Text::new([key.as_str(), "\n", certificate.as_str()].concat()));
         }
-        let (authorities, identity) = (authorities.as_ref().map(String::as_bytes), identity.as_ref().map(|pem| pem.as_bytes()));
+        let authorities = authorities.as_ref().map(String::as_bytes);
+        let identity = identity.as_ref().map(|pem| pem.as_bytes());
         HttpTransport::with_tls(limits, &TlsOptions { authorities, identity, insecure })
     }
 

@@ -148,7 +148,8 @@ async fn endpoints_of_the_profile_replace_the_catalog() {
     use testkit::backend::{Backend, cloud};
     let backend = Backend::start_cloud().await.unwrap();
     backend.cloud(|fake| fake.identity.add_token("fixed", cloud::describe_token("u", cloud::Scope::System, &[])));
-    let (identity, password) = (backend.identity(), cloud::PASSWORD);
+    let identity = backend.identity();
+    let password = cloud::PASSWORD;
     let image = identity.replace("identity/v3", "image");
     // The unscoped token of the first entry has no catalog.
     for (entry, sent) in [

@@ -100,7 +100,8 @@ async fn networks_are_found_by_name_and_by_id(cloud: Cloud) {
 }
 
 async fn cinder_volume_is_created_found_and_deleted(cloud: Cloud) {
-    let (session, word) = (cloud.user("demo"), word());
+    let session = cloud.user("demo");
+    let word = word();
     let Some(before) = there(cinder::marked(&session, "jeroboam-cluster", &word).await) else { return };
     assert_eq!(before, []);
     let limits: Value = session.get(Target::CINDER, "/limits").await.unwrap();
@@ -170,7 +171,8 @@ async fn trust_is_created_once_and_revoked(cloud: Cloud) {
 }
 
 async fn secret_and_balancer_requests_work(cloud: Cloud) {
-    let (session, word) = (cloud.user("demo"), word());
+    let session = cloud.user("demo");
+    let word = word();
     if there(barbican::named(&session, &word).await).is_some() {
         let id = barbican::store(&session, &word, barbican::Kind::Certificate, &Secret::new("-----BEGIN")).await.unwrap();
         let newer = barbican::store(&session, &word, barbican::Kind::Opaque, &Secret::new("newer")).await.unwrap();
@@ -186,7 +188,8 @@ async fn secret_and_balancer_requests_work(cloud: Cloud) {
 }
 
 async fn logins_and_tokens_are_checked(cloud: Cloud) {
-    let (admin, demo) = (cloud.user("admin"), cloud.user("demo"));
+    let admin = cloud.user("admin");
+    let demo = cloud.user("demo");
     let foreign = Scope::ProjectNamed { name: "other".to_owned(), domain: DomainRef::Id("default".to_owned()) };
     let guesser = Cloud::at(cloud.url.clone(), "guessed".to_owned());
     for refused in [guesser.user("demo"), cloud.user("nobody"), cloud.of("demo", "Default", foreign)] {
@@ -215,7 +218,8 @@ parameters:
     hidden: true
     default: secret
 ";
-    let (session, name) = (cloud.user("demo"), word());
+    let session = cloud.user("demo");
+    let name = word();
     if there(session.get::<Value>(Target::HEAT, "/stacks").await).is_none() {
         return;
     }

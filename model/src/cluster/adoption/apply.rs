@@ -48,7 +48,8 @@ pub(crate) fn adopt(context: &mut Context<'_>, command: ClusterAdopt) -> Command
         if !group.is_default {
             counter::count(context.tables, Resource::NodeGroup, &cluster.project_id)?;
         }
-        let (serial, revision) = (context.serial(|meta| &mut meta.node_groups), context.index);
+        let serial = context.serial(|meta| &mut meta.node_groups);
+        let revision = context.index;
         record::replace(context.tables, None, &NodeGroup { serial, revision, cluster: cluster.id, status: cluster.status, ..group });
     }
     for row in rows {
@@ -118,7 +119,8 @@ fn clear(context: &mut Context<'_>, cluster: &Cluster) -> Result<(), Fault> {
 
 /// Moves a cluster to another stage. Repeating a move changes nothing, but starts a failed return again.
 pub(crate) fn advance(context: &mut Context<'_>, command: &AdoptionMove) -> CommandResult {
-    let (previous, to) = (visible(context, command.id)?, command.stage());
+    let previous = visible(context, command.id)?;
+    let to = command.stage();
     let Some(adoption) = previous.adoption.as_deref() else {
         return refuse(Class::Conflict, "cluster-not-adopted", format!("cluster {} was not adopted from Magnum", previous.id));
     };

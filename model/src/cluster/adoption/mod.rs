@@ -124,7 +124,8 @@ impl Adoption {
 
     /// Gives a spec and its groups the meaning that they had for the old driver. Neither driver gave nodes floating IPs.
     pub fn substitute(&self, spec: &mut ClusterSpec, groups: &mut [NodeGroup]) {
-        (spec.floating_ip_enabled, spec.master_lb_enabled) = (false, self.has_balancer);
+        spec.floating_ip_enabled = false;
+        spec.master_lb_enabled = self.has_balancer;
         for labels in groups.iter_mut().map(|group| &mut group.labels).chain([&mut spec.labels]) {
             for (name, value) in &self.implied_labels {
                 labels.entry(name.clone()).or_insert_with(|| value.clone());

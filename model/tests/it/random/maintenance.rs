@@ -74,8 +74,8 @@ pub(super) fn late_bind(tables: &MemoryTables, command: &mut Command) {
         Command::ClusterRestore(restore) => _ = aim(tables, restore.id, &mut restore.snapshot),
         Command::ClusterChange(change) => {
             let Some(cluster) = cluster::query::by_id(tables, change.id).unwrap() else { return };
-            let (mut groups, Target { master_count, group, .. }) =
-                (nodegroup::query::of_cluster(tables, cluster.id).unwrap(), *change.target.clone());
+            let mut groups = nodegroup::query::of_cluster(tables, cluster.id).unwrap();
+            let Target { master_count, group, .. } = *change.target.clone();
             *change.target = Target { master_count, ..Target::of(&cluster, &groups) };
             change.target.spec.flavor_id = Some(format!("f{master_count}"));
             change.target.group = group.and(groups.pop()).map(|group| NodeGroup { flavor_id: Some("g".to_owned()), ..group });

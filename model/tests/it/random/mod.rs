@@ -535,7 +535,8 @@ fn late_bind_workloads(tables: &MemoryTables, command: &mut Command) {
         }
         Command::ContainerRollout(ContainerRollout { expected_revision, target }) => {
             let present = model::container::query::by_id(tables, target.id).unwrap().unwrap_or_default();
-            (target.cluster, *expected_revision) = (present.cluster, *expected_revision + present.revision);
+            target.cluster = present.cluster;
+            *expected_revision = *expected_revision + present.revision;
         }
         Command::ContainerHeal(heal) if heal.epoch == 0 => {
             let cluster = model::container::query::by_id(tables, heal.id).unwrap().unwrap_or_default().cluster;
@@ -617,7 +618,8 @@ impl Pair {
 
     /// Applies the commands that may share an entry as one. Their results must be those of separate entries, apart from the indexes.
     fn bundle(&mut self, asked: Vec<Submitted>) -> Result<(), TestCaseError> {
-        let (mut subjects, mut encoded) = (std::collections::BTreeSet::new(), Vec::new());
+        let mut subjects = std::collections::BTreeSet::new();
+        let mut encoded = Vec::new();
         for Submitted { mut command, actor, origin, key, .. } in asked {
             late_bind(&self.left, &mut command);
             if model::bundle::subject(&command).is_some_and(|subject| subjects.insert(*subject)) {
@@ -635,7 +637,8 @@ impl Pair {
         let result = |applied: model::Applied| {
             (applied.outcome.into_result().map(|done| (done.object, done.operation)).map_err(|refusal| refusal.code), applied.changes)
         };
-        let (mut together, mut apart) = (Vec::new(), Vec::new());
+        let mut together = Vec::new();
+        let mut apart = Vec::new();
         let mut report = |payload: &[u8], applied| {
             apart.push(result(apply(&mut self.right, &Entry { index: entry.index + apart.len() as u64, payload, ..entry }).unwrap()));
             together.push(result(applied));

@@ -30,7 +30,8 @@ impl Run<'_> {
     }
 
     async fn remove_controllers(&self, position: &Position) -> Result<(), String> {
-        let (controllers, stage) = (self.controllers(position).await?, position.stage());
+        let controllers = self.controllers(position).await?;
+        let stage = position.stage();
         if stage == Some(Stage::Managed) {
             match &controllers {
                 Some(controllers) => {

@@ -130,7 +130,8 @@ impl Run<'_> {
                 .await?;
         }
         let missing = async || {
-            let (controllers, nodes) = (self.require_controllers(position).await?, nodes().await?);
+            let controllers = self.require_controllers(position).await?;
+            let nodes = nodes().await?;
             let serves = |machine: &&Value| {
                 let has_node = nodes
                     .iter()
@@ -142,7 +143,8 @@ impl Run<'_> {
                 let own = controllers
                     .machines()
                     .filter(|machine| machine["metadata"]["labels"]["cluster.x-k8s.io/deployment-name"] == name_of(deployment));
-                let (ready, wanted) = (own.filter(serves).count() as u64, deployment["spec"]["replicas"].as_u64()?);
+                let ready = own.filter(serves).count() as u64;
+                let wanted = deployment["spec"]["replicas"].as_u64()?;
                 (ready < wanted).then(|| format!("{group} has {ready} of {wanted} ready workers of Cluster API"))
             });
             let Some(shortage) = shortage else { return Ok(None) };

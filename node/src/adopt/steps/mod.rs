@@ -47,7 +47,8 @@ impl Position {
 impl Run<'_> {
     /// With `is_among_all`, a cluster that the step does not apply to is no error.
     pub(super) async fn perform(&self, is_among_all: bool) -> Result<(), String> {
-        let (rows, record) = (self.procedure.magnum.read(self.uuid).await?, self.procedure.members.get(self.uuid).await?);
+        let rows = self.procedure.magnum.read(self.uuid).await?;
+        let record = self.procedure.members.get(self.uuid).await?;
         let [name, backend_name] = match (&rows, &record) {
             (Some(rows), _) => ["name", "stack_id"].map(|field| rows.cluster[field].as_str().unwrap_or_default().to_owned()),
             (None, Some(record)) => [record.name.clone(), record.stack_id.clone()],
@@ -69,7 +70,8 @@ impl Run<'_> {
     }
 
     async fn controllers<'a>(&'a self, position: &'a Position) -> Result<Option<Controllers<'a>>, String> {
-        let (name, backend) = (&position.backend_name, &self.procedure.backend);
+        let name = &position.backend_name;
+        let backend = &self.procedure.backend;
         Controllers::read(backend.management(name)?, self.uuid, name).await.map_err(|error| format!("the management cluster: {error}"))
     }
 
@@ -80,7 +82,8 @@ impl Run<'_> {
     /// Returns the Machines of the workers whose servers are gone. If the OpenStack provider has resumed since, it has created their ports
     /// again without recording them. Those are deleted, because they would block the deletion of the network.
     async fn clear_removed_workers<'c>(&self, controllers: &'c Controllers<'_>) -> Result<Vec<&'c Value>, String> {
-        let (session, mut removed) = (&self.procedure.backend.cloud, Vec::new());
+        let session = &self.procedure.backend.cloud;
+        let mut removed = Vec::new();
         for machine in controllers.machines().filter(|machine| !controllers::is_master(machine)) {
             let Some(server) = adoption::server_of(machine) else { continue };
             if nova::server(session, server).await.map_err(|error| error.to_string())?.is_some() {

@@ -90,8 +90,8 @@ impl Run<'_> {
             tokio::time::sleep(self.procedure.settle / 2).await;
             let controllers = self.require_controllers(position).await?;
             self.check_machines(position, &controllers).await?;
-            let (workload, masters) =
-                (self.procedure.backend.connect(&position.backend_name, &controllers.objects)?, controllers::masters(&controllers.objects));
+            let workload = self.procedure.backend.connect(&position.backend_name, &controllers.objects)?;
+            let masters = controllers::masters(&controllers.objects);
             workload.claim(&masters).await.map_err(|error| error.to_string())?;
             tokio::time::sleep(self.procedure.settle / 2).await;
             match workload.is_claimed(&masters).await.map_err(|error| error.to_string())? {
@@ -131,7 +131,8 @@ impl Run<'_> {
 
     /// Inspects the cluster, and returns the request that holds it.
     async fn describe(&self, rows: &Rows) -> Result<Value, String> {
-        let (backend, mut evidence) = (&self.procedure.backend, evidence_of(&rows.cluster));
+        let backend = &self.procedure.backend;
+        let mut evidence = evidence_of(&rows.cluster);
         rows.groups.iter().for_each(|group| evidence.add_group(group));
         let objects = backend.read(&mut evidence).await;
         let report = adoption::inspect(&evidence);
@@ -145,7 +146,8 @@ impl Run<'_> {
         if driver == Driver::Heat {
             originals.ca = self.procedure.magnum.ca(&rows.cluster).await?;
         } else {
-            let (name, masters) = (evidence.backend_name().unwrap_or_default(), controllers::masters(&originals.objects));
+            let name = evidence.backend_name().unwrap_or_default();
+            let masters = controllers::masters(&originals.objects);
             let workload = backend.connect(name, &originals.objects)?;
             let read = workload.read_settings(masters.first().map_or("", String::as_str), &mut originals).await;
             read.map_err(|error| format!("its API: {error}"))?;

@@ -54,7 +54,8 @@ impl Reader<'_> {
 
     /// A project's share is under half of the budget, and must hold the largest body.
     fn request_memory(&self, body_bytes: usize) -> Result<usize, Error> {
-        let (key, least) = ("api.request_memory_bytes", 4 * body_bytes);
+        let key = "api.request_memory_bytes";
+        let least = 4 * body_bytes;
         let bytes = self.number(key, MEMORY_MIN, MEMORY_MAX)?;
         if bytes < least {
             return Err(self.invalid(key, &format!("must be at least four times api.body_bytes ({least}), not {bytes}")));
@@ -63,8 +64,9 @@ impl Reader<'_> {
     }
 
     pub(super) fn tls(&self, section: &str) -> Result<Option<ApiTls>, Error> {
-        let (reload, certificate, key) =
-            (self.duration("api.tls_reload")?, format!("{section}.tls_certificate"), format!("{section}.tls_key"));
+        let reload = self.duration("api.tls_reload")?;
+        let certificate = format!("{section}.tls_certificate");
+        let key = format!("{section}.tls_key");
         match (self.path(&certificate)?, self.path(&key)?) {
             (Some(certificate), Some(key)) => Ok(Some(ApiTls { certificate, key, reload })),
             (None, None) => Ok(None),

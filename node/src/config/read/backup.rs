@@ -7,7 +7,8 @@ use crate::backup::Schedule;
 
 impl Reader<'_> {
     pub(super) fn backup(&self) -> Result<Option<Schedule>, Error> {
-        let (interval, keep) = (self.duration("backup.interval")?, self.number("backup.keep", 1, 100_000)?);
+        let interval = self.duration("backup.interval")?;
+        let keep = self.number("backup.keep", 1, 100_000)?;
         if interval < Duration::from_secs(1) {
             return Err(self.invalid("backup.interval", "must be at least 1s"));
         }

@@ -10,7 +10,8 @@ use super::{Error, Reader};
 
 impl Reader<'_> {
     pub(super) fn openstack(&self, _auth_url: &str) -> Result<drivers_openstack::Settings, Error> {
-        let (section, key) = ("drivers.openstack", "drivers.openstack.api_url");
+        let section = "drivers.openstack";
+        let key = "drivers.openstack.api_url";
         let cloud = self.cloud(section, self.cloud_user(section, "")?)?;
         let url = self.text(key)?.trim().trim_end_matches('/').trim_end_matches("/v1");
         let is_valid =
@@ -33,8 +34,10 @@ impl Reader<'_> {
     }
 
     fn snapshot_store(&self, key: &str) -> Result<drivers_openstack::Store, Error> {
-        let (text, access) = (self.text(key)?.trim(), "drivers.openstack.s3_access_key");
-        let (access_key, secret) = (self.text(access)?.trim().to_owned(), "drivers.openstack.s3_secret_key_file");
+        let text = self.text(key)?.trim();
+        let access = "drivers.openstack.s3_access_key";
+        let access_key = self.text(access)?.trim().to_owned();
+        let secret = "drivers.openstack.s3_secret_key_file";
         if text.starts_with('/') {
             let unused = || self.invalid(access, "must be empty if snapshot_store is a directory");
             return if access_key.is_empty() { Ok(drivers_openstack::Store::Directory(text.into())) } else { Err(unused()) };
@@ -95,7 +98,8 @@ impl Reader<'_> {
     }
 
     fn addon_catalog(&self, key: &str) -> Result<Catalog, Error> {
-        let (path, text) = (self.text(key)?, self.file(key, input::read)?);
+        let path = self.text(key)?;
+        let text = self.file(key, input::read)?;
         Catalog::with_overrides(&text).map_err(|reason| self.invalid(key, &format!("{path}: {reason}")))
     }
 

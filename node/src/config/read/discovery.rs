@@ -10,7 +10,8 @@ impl Reader<'_> {
     /// An empty `discovery.peers` disables discovery.
     pub(super) fn discovery(&self) -> Result<Option<Discovery>, Error> {
         let key = "discovery.peers";
-        let (peers, listen) = (self.list(key)?, self.address("discovery.listen")?);
+        let peers = self.list(key)?;
+        let listen = self.address("discovery.listen")?;
         if peers.is_empty() {
             return Ok(None);
         }

@@ -72,7 +72,8 @@ impl Ini {
     fn expand(&self, name: &Name, budget: &mut usize) -> Result<String, &'static str> {
         let entry = self.entries.get(name).ok_or("refers with $ to an option that is not set; write its value, or $$ for a dollar sign")?;
         let escaped = entry.raw.replace("\\$", "$$");
-        let (mut value, mut rest) = (String::new(), escaped.as_str());
+        let mut value = String::new();
+        let mut rest = escaped.as_str();
         while let Some((before, after)) = rest.split_once('$') {
             value.push_str(before);
             let Some((target, after)) = reference(after) else {

@@ -92,7 +92,8 @@ pub(super) fn apply(translator: &mut Translator<'_>, directory: &Path) -> Result
 }
 
 fn listener(translator: &mut Translator<'_>) -> Result<(), Error> {
-    let (host, port) = (translator.find("api", "host")?, translator.find("api", "port")?);
+    let host = translator.find("api", "host")?;
+    let port = translator.find("api", "port")?;
     let name = host.as_ref().map_or_else(|| Ok("127.0.0.1".to_owned()), Found::line)?;
     let number = port.as_ref().map_or(Ok(9511), Found::integer)?;
     let address = if name.contains(':') && !name.starts_with('[') { format!("[{name}]:{number}") } else { format!("{name}:{number}") };
@@ -113,7 +114,8 @@ fn listener(translator: &mut Translator<'_>) -> Result<(), Error> {
 
 /// Magnum has one list for each COE, in which `all` lifts the restriction. Its list for Swarm also covers Swarm mode.
 fn network_drivers(translator: &mut Translator<'_>) -> Result<(), Error> {
-    let (mut options, mut allowed) = (Vec::new(), Vec::new());
+    let mut options = Vec::new();
+    let mut allowed = Vec::new();
     for (prefix, coes) in [("kubernetes", &["kubernetes"][..]), ("swarm", &["swarm", "swarm-mode"]), ("mesos", &["mesos"])] {
         let Some(found) = translator.find("cluster_template", &format!("{prefix}_allowed_network_drivers"))? else { continue };
         let drivers = found.items()?;

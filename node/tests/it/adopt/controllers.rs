@@ -97,11 +97,14 @@ impl Controllers {
         });
         let recorded = recording(&cluster, &image, port);
         let mut saved = json!({"cluster": recorded["cluster"], "groups": recorded["groups"]});
-        (saved["cluster"]["stack_id"], saved["cluster"]["user_id"]) = (NAME.into(), "demo".into());
+        saved["cluster"]["stack_id"] = NAME.into();
+        saved["cluster"]["user_id"] = "demo".into();
         for row in ["/cluster", "/groups/0", "/groups/1"] {
             saved.pointer_mut(row).unwrap()["created_at"] = "2025-03-04T05:06:07+00:00".into();
         }
-        let (management, workload, rows) = (Kubernetes::default(), Kubernetes::default(), Rows::Live);
+        let management = Kubernetes::default();
+        let workload = Kubernetes::default();
+        let rows = Rows::Live;
         let mut new = Self { backend, cluster, management, workload, rows, saved, own: Vec::new(), foreign: Vec::new() };
         new.fill_management(list(&recorded["objects"]));
         new.fill_workload();
@@ -110,7 +113,8 @@ impl Controllers {
     }
 
     fn add(&mut self, object: Value) {
-        let (path, is_own) = (path_of(&object).unwrap(), text(&object["metadata"]["name"]).starts_with(NAME));
+        let path = path_of(&object).unwrap();
+        let is_own = text(&object["metadata"]["name"]).starts_with(NAME);
         self.management.set(&path, object);
         if is_own { &mut self.own } else { &mut self.foreign }.push(path);
     }
@@ -154,8 +158,8 @@ impl Controllers {
             "addresses": [{"type": "InternalIP", "address": address}], "conditions": [{"type": "Ready", "status": "True"}],
             "nodeInfo": {"kubeletVersion": "v1.34.0", "bootID": server},
         });
-        let (labels, spec) =
-            (if *is_master { json!({MASTER: ""}) } else { json!({}) }, json!({"providerID": format!("openstack:///{server}")}));
+        let labels = if *is_master { json!({MASTER: ""}) } else { json!({}) };
+        let spec = json!({"providerID": format!("openstack:///{server}")});
         self.workload.set(&format!("/api/v1/nodes/{name}"), json!({"metadata": {"labels": labels}, "spec": spec, "status": status}));
         self.workload.set(&format!("/api/v1/namespaces/default/pods/{name}"), json!({"spec": {"nodeName": name}}));
     }
@@ -174,7 +178,8 @@ impl Controllers {
         while Some(self.cluster.machines.len() as u64) <= self.replicas() {
             let mut object = self.management.get(&path("Machine", &self.cluster.machines[1].name[NAME.len()..]));
             let machine = self.backend.cloud(|cloud| self.cluster.add_machine(cloud, false));
-            (object["metadata"]["name"], object["status"]["nodeRef"]["name"]) = (json!(machine.name), json!(machine.name));
+            object["metadata"]["name"] = json!(machine.name);
+            object["status"]["nodeRef"]["name"] = json!(machine.name);
             object["spec"]["providerID"] = format!("openstack:///{}", machine.server).into();
             self.add(object);
             self.register(&machine);
@@ -183,10 +188,13 @@ impl Controllers {
 
     /// Adds a Machine as the OpenStack provider leaves it after Nova has refused its server. Returns its path.
     pub(super) fn add_failed_machine(&mut self) -> String {
-        let (mut machine, name) =
-            (self.management.get(&path("Machine", &self.cluster.machines[1].name[NAME.len()..])), format!("{NAME}{FAILED_MACHINE}"));
-        (machine["metadata"]["name"], machine["spec"]["infrastructureRef"]["name"]) = (json!(name), json!(name));
-        (machine["metadata"]["finalizers"], machine["spec"]["providerID"], machine["status"]) = (Value::Null, Value::Null, json!({}));
+        let mut machine = self.management.get(&path("Machine", &self.cluster.machines[1].name[NAME.len()..]));
+        let name = format!("{NAME}{FAILED_MACHINE}");
+        machine["metadata"]["name"] = json!(name);
+        machine["spec"]["infrastructureRef"]["name"] = json!(name);
+        machine["metadata"]["finalizers"] = Value::Null;
+        machine["spec"]["providerID"] = Value::Null;
+        machine["status"] = json!({});
         self.add(machine);
         let status = json!({"instanceState": "ERROR", "conditions": [{"message": "Quota exceeded"}]});
         self.add(object("OpenStackServer", &name, json!({"status": status})));
@@ -230,7 +238,8 @@ impl Controllers {
         match (text(&request["action"]), self.rows) {
             ("list_clusters", _) => return json!({"Ok": Vec::from_iter(exists.then_some(&self.saved["cluster"]))}),
             ("read", Rows::Live | Rows::Withdrawn) => {
-                let (cluster, groups) = (&self.saved["cluster"], &self.saved["groups"]);
+                let cluster = &self.saved["cluster"];
+                let groups = &self.saved["groups"];
                 return json!({"Ok": {"cluster": cluster, "groups": groups, "is_withdrawn": self.rows == Rows::Withdrawn}});
             }
             ("withdraw", Rows::Discarded) => return json!({"Err": "Magnum no longer has the cluster"}),

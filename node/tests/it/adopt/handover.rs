@@ -91,7 +91,8 @@ impl State {
     /// Follows a change's effect.
     fn changed(&mut self, interruption: Option<Interruption>) {
         self.old.reconcile();
-        let (running, rows) = (self.old.with_pause(false), self.old.rows);
+        let running = self.old.with_pause(false);
+        let rows = self.old.rows;
         if ["managed", "committing", "committed"].contains(&self.stage.as_str()) && (rows == Rows::Live || !running.is_empty()) {
             self.violations.push(format!("{} after {:?}, but the rows are {rows:?} and {running:?} run", self.stage, self.changes.last()));
         }
@@ -114,7 +115,8 @@ impl State {
     }
 
     fn call_kubernetes(&mut self, is_management: bool, head: &Parts, body: &[u8]) -> Response<Body> {
-        let (request, path) = (KubernetesRequest::read("", head, body).unwrap(), head.uri.path());
+        let request = KubernetesRequest::read("", head, body).unwrap();
+        let path = head.uri.path();
         // The member labels its Nodes, and creates roles and a ConfigMap.
         let is_of_command = path.ends_with("/eviction") || (path.contains("/nodes/") && !String::from_utf8_lossy(body).contains("labels"));
         let counts = request.changes() && (is_management || is_of_command);
@@ -153,7 +155,8 @@ impl Front {
         let request = self.http.request(method, format!("http://{}{path}", self.member)).header("x-auth-token", "secret");
         let request = request.header("openstack-api-version", "container-infra latest").header("content-type", "application/json");
         let response = if is_dry_run { request.header("jeroboam-dry-run", "true") } else { request }.body(body).send().await.unwrap();
-        let (status, text) = (response.status().as_u16(), response.text().await.unwrap());
+        let status = response.status().as_u16();
+        let text = response.text().await.unwrap();
         Answer::plain(status, serde_json::from_str(&text).unwrap_or(text.into()))
     }
 
@@ -164,7 +167,8 @@ impl Front {
 
     /// Serves Magnum's host, the management cluster and the members.
     async fn serve(self, head: Parts, body: Bytes) -> Result<Response<Body>, Lost> {
-        let (path, is_dry_run) = (head.uri.path(), head.headers.contains_key("jeroboam-dry-run"));
+        let path = head.uri.path();
+        let is_dry_run = head.headers.contains_key("jeroboam-dry-run");
         if path == "/magnum" {
             return Ok(listener::response(self.lock().call_magnum(&body)));
         } else if !path.starts_with("/v1/") {
@@ -177,7 +181,8 @@ impl Front {
         if interruption == Some(Interruption::Refuse) {
             return Ok(refusal());
         }
-        let (answer, mut state) = (self.call_member(head.method.clone(), path, body, false).await, self.lock());
+        let answer = self.call_member(head.method.clone(), path, body, false).await;
+        let mut state = self.lock();
         if answer.status == 200 {
             state.stage = stage;
         }
@@ -194,7 +199,8 @@ pub(super) struct Handover {
 }
 
 fn start_member(directory: &TempDir, identity: &str) -> Member {
-    let (mut member, keyring) = (Member::new(directory.path()), secrets::Keyring::generate().unwrap());
+    let mut member = Member::new(directory.path());
+    let keyring = secrets::Keyring::generate().unwrap();
     let files = [("api.tokens", TOKENS), ("drivers.openstack.password_file", PASSWORD), ("secrets.key_file", keyring.text().unwrap())];
     for (key, text) in files {
         fs::write(directory.path().join(key), text).unwrap();
@@ -212,14 +218,17 @@ fn start_member(directory: &TempDir, identity: &str) -> Member {
 
 impl Handover {
     pub(super) fn new() -> Self {
-        let (backend, directory) = (block_on(Backend::start_cloud()).unwrap(), tempfile::tempdir().unwrap());
-        let (member, port) = (start_member(&directory, &backend.identity()), crate::free_port());
+        let backend = block_on(Backend::start_cloud()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let member = start_member(&directory, &backend.identity());
+        let port = crate::free_port();
         let old = Controllers::new(backend, port);
         let tls = Tls::issue(&old.cluster.ca.certificate, &old.cluster.ca.key, Ipv4Addr::LOCALHOST.into()).unwrap();
         let (stage, changes, violations, interrupted) = Default::default();
         let state = Arc::new(Mutex::new(State { old, stage, changes, violations, interruptions: &[], interrupted, command: None }));
         let front = Front { state, member: member.address.clone(), http: reqwest::Client::builder().no_proxy().build().unwrap() };
-        let (first, second) = (front.clone(), front.clone());
+        let first = front.clone();
+        let second = front.clone();
         let of_cluster = move |head, body: Bytes| std::future::ready(Ok(second.lock().call_kubernetes(false, &head, &body)));
         let listeners = block_on(async {
             let others = Listener::start((Ipv4Addr::LOCALHOST, 0).into(), move |head, body| first.clone().serve(head, body));
@@ -254,7 +263,8 @@ impl Handover {
     /// Repeats a request to the member until its response `fits`.
     #[track_caller]
     pub(super) fn until(&mut self, line: &str, body: &Value, fits: impl Fn(&Answer) -> bool) {
-        let (front, mut last) = (&self.front, Value::Null);
+        let front = &self.front;
+        let mut last = Value::Null;
         let result = block_on(self.member.until(line, Wait::every_ms(50, WAIT), async || {
             let answer = front.send(line, body).await;
             last.clone_from(&answer.body);
@@ -271,7 +281,8 @@ impl Handover {
     /// Runs `jeroboam adopt` once, and checks that it has broken no rule.
     #[track_caller]
     pub(super) fn run(&self, arguments: &str) -> Output {
-        let (url, port) = (self.listeners[0].url(), self.listeners[0].address().port());
+        let url = self.listeners[0].url();
+        let port = self.listeners[0].address().port();
         let mut command = jeroboam(&["adopt"]);
         command
             .args(arguments.split(' '))
@@ -281,7 +292,8 @@ impl Handover {
         command.envs([("OS_USER_ID", "admin"), ("OS_PROJECT_ID", "admin"), ("OS_PASSWORD", PASSWORD)]);
         let mut state = self.state();
         let child = command.env("OS_AUTH_URL", state.old.backend.identity()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        (state.command, state.changes) = (Some(Pid::from_raw(child.id().try_into().unwrap())), Vec::new());
+        state.command = Some(Pid::from_raw(child.id().try_into().unwrap()));
+        state.changes = Vec::new();
         drop(state);
         let output = child.wait_with_output().unwrap();
         self.state().command = None;

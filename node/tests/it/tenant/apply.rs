@@ -63,7 +63,8 @@ impl Tenant {
 #[test]
 fn a_mistake_is_found_in_objects_whose_parents_do_not_exist_yet() {
     let tenant = Tenant::with_settings(&[("quota.containers", "2")]);
-    let (file, port) = (FILE.replace("IMAGE", &tenant.add_image()), "ports: [{container_port: 80, host_port: 80}]");
+    let file = FILE.replace("IMAGE", &tenant.add_image());
+    let port = "ports: [{container_port: 80, host_port: 80}]";
     for (old, new, message) in [
         ("driver: local", "driver: locla", "f:2: template docker: "),
         ("node_count: 2", "master_count: 3", "cluster big: more than one master"),

@@ -21,7 +21,8 @@ fn specs_stored_without_a_key_are_encrypted_and_erased_once_there_is_one() {
     tenant.text("cluster create docker -t docker --wait");
     tenant.text("cluster create k8s -t k8s --wait");
     let store = |tenant: &Tenant, name: &str| {
-        let (variable, annotation) = (canary(), canary());
+        let variable = canary();
+        let annotation = canary();
         tenant.text(&format!("container run --cluster docker --name {name} -e KEY={variable} busybox"));
         let manifest =
             format!("metadata: {{name: {name}, annotations: {{a: x{annotation}}}}}\nspec: {{containers: [{{name: c, image: i}}]}}");
@@ -29,7 +30,8 @@ fn specs_stored_without_a_key_are_encrypted_and_erased_once_there_is_one() {
         tenant.text("pod create --cluster k8s -f pod.yaml");
         [variable, annotation]
     };
-    let (kept, deleted) = (store(&tenant, "kept"), store(&tenant, "deleted"));
+    let kept = store(&tenant, "kept");
+    let deleted = store(&tenant, "deleted");
     tenant.fails(
         "container run --retry-for 0s --cluster docker --registry-user u --registry-password-file pod.yaml busybox",
         1,

@@ -27,7 +27,8 @@ fn check_round_trip(tenant: &Tenant, exec: &str, member: usize) {
     let [sent, received] = ["sent", "received"].map(|name| tenant.directory.path().join(name));
     std::io::copy(&mut File::open("/dev/urandom").unwrap().take(megabytes * 1_000_000), &mut File::create(&sent).unwrap()).unwrap();
     let peaks = || Vec::from_iter(tenant.members.iter().map(|member| member.program.peak_resident_bytes().unwrap()));
-    let (before, began) = (peaks(), Instant::now());
+    let before = peaks();
+    let began = Instant::now();
     let mut client = tenant.command(&format!("{exec} sh -c 'cat; echo note >&2; exit 3'"));
     client.env("JEROBOAM_URL", format!("http://{}", tenant.members[member].address));
     let output = client.stdin(File::open(&sent).unwrap()).stdout(File::create(&received).unwrap()).output().unwrap();

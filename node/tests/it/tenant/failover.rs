@@ -37,11 +37,13 @@ fn a_wait_outlasts_the_leader_that_it_uses() {
 
 /// Relays one request to `address`, and closes the connection when the response begins. Returns its URL.
 fn lose_one_response(address: &str) -> String {
-    let (listener, mut member) = (TcpListener::bind("127.0.0.1:0").unwrap(), TcpStream::connect(address).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut member = TcpStream::connect(address).unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     thread::spawn(move || {
         let client = listener.accept().unwrap().0;
-        let (mut from, mut to) = (client.try_clone().unwrap(), member.try_clone().unwrap());
+        let mut from = client.try_clone().unwrap();
+        let mut to = member.try_clone().unwrap();
         thread::spawn(move || std::io::copy(&mut from, &mut to));
         member.read_exact(&mut [0]).unwrap();
         client.shutdown(Shutdown::Both).unwrap();

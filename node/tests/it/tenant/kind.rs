@@ -13,7 +13,8 @@ fn kubectl_and_dns_work_on_real_nodes_of_kinds_layout() {
     }
     let tenant = Tenant::with_docker(1);
     let cluster = Cluster::create(&tenant, &format!("template create docker --coe kubernetes --driver local --image {image}"), "");
-    let (nodes, kubectl) = (cluster.containers(), tenant.directory.path().join("kubectl"));
+    let nodes = cluster.containers();
+    let kubectl = tenant.directory.path().join("kubectl");
     docker(&["cp", &format!("{}:/usr/bin/kubectl", nodes[0]), kubectl.to_str().unwrap()]);
     let log_in = || {
         said(

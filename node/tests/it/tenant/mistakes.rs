@@ -84,7 +84,8 @@ fn a_container_runs_without_the_right_to_show_its_cluster() {
     tenant.fails("cluster show web", 1, "(HTTP 403)");
     tenant.text("container run --cluster web --name a busybox");
     assert_warns(&tenant, "container run --cluster web --name a --yes busybox", "a container named a already exists");
-    let (refusal, all) = (tenant.fails("container show a", 1, "(HTTP 409)"), tenant.json("container ls"));
+    let refusal = tenant.fails("container show a", 1, "(HTTP 409)");
+    let all = tenant.json("container ls");
     assert!([0, 1].iter().all(|index| refusal.contains(all[index]["uuid"].as_str().unwrap())), "{refusal}");
 }
 
@@ -106,7 +107,8 @@ fn two_projects_clusters_of_one_name_stay_apart() {
         run(token, "cluster kubeconfig web --merge");
         created["cluster"].as_str().unwrap().to_owned()
     });
-    let (merged, printed) = (parse(fs::read_to_string(&file).unwrap()), parse(run("secret", "cluster kubeconfig web --file -")));
+    let merged = parse(fs::read_to_string(&file).unwrap());
+    let printed = parse(run("secret", "cluster kubeconfig web --file -"));
     assert!(!tenant.directory.path().join("-").exists());
     assert_eq!([0, 1].map(|index| merged["contexts"][index]["name"].clone()), ["jeroboam-web".to_owned(), format!("jeroboam-web-{other}")]);
     let authority = |config: &Value, index: usize| config["clusters"][index]["cluster"]["certificate-authority-data"].clone();

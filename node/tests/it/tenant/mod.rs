@@ -41,7 +41,8 @@ struct Tenant {
 
 impl Tenant {
     fn new(count: usize, settings: impl Fn(&Backend, &Path) -> Vec<(String, String)>) -> Self {
-        let (directory, backend) = (tempfile::tempdir().unwrap(), block_on(Backend::start_cloud()).unwrap());
+        let directory = tempfile::tempdir().unwrap();
+        let backend = block_on(Backend::start_cloud()).unwrap();
         let files =
             [("api.tokens", TOKENS.to_owned()), ("secrets.key_file", ::secrets::Keyring::generate().unwrap().text().unwrap().to_string())];
         let mut members: Vec<Member> = Vec::new();
@@ -220,7 +221,8 @@ fn the_driver_openstack_shows_its_plan_and_the_stage_of_each_node() {
     let tenant = Tenant::new(1, |backend, directory| {
         backend.cloud(cloud::Cloud::add_test_resources);
         fs::write(directory.join("password"), cloud::PASSWORD).unwrap();
-        let (identity, password) = (backend.identity(), directory.join("password").display().to_string());
+        let identity = backend.identity();
+        let password = directory.join("password").display().to_string();
         let login = [("auth_url", identity.as_str()), ("user", "demo"), ("project", "demo"), ("password_file", &password)];
         let settings = login.into_iter().chain([("api_url", "https://127.0.0.1:1"), ("api_cidr", "127.0.0.0/8")]);
         settings.map(|(key, value)| (format!("drivers.openstack.{key}"), value.to_owned())).collect()

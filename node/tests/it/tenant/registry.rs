@@ -56,7 +56,8 @@ impl Drop for Server {
 impl Registry {
     /// Starts it with the image `web:1`, which the engine itself does not have under that name.
     pub(super) fn start(directory: &Path) -> Self {
-        let (port, path) = (free_port(), |name: &str| directory.join(name).display().to_string());
+        let port = free_port();
+        let path = |name: &str| directory.join(name).display().to_string();
         fs::write(path("htpasswd"), format!("{USER}:{HASH}\n")).unwrap();
         let config = serde_json::json!({
             "version": "0.1", "storage": {"filesystem": {"rootdirectory": path("images")}}, "http": {"addr": format!("127.0.0.1:{port}")},
@@ -65,7 +66,8 @@ impl Registry {
         fs::write(path("registry.yml"), config.to_string()).unwrap();
         let registry = Self { directory: directory.to_owned(), port, _server: Server::start(Command::new("docker-registry"), directory) };
         crate::group::wait_until("the registry listens", || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok());
-        let (client, image) = (path("docker"), registry.image());
+        let client = path("docker");
+        let image = registry.image();
         docker(&["--config", &client, "login", "-u", USER, "-p", PASSWORD, &format!("127.0.0.1:{port}")]);
         docker(&["tag", BUSYBOX, &image]);
         docker(&["--config", &client, "push", &image]);

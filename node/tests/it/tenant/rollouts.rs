@@ -21,7 +21,8 @@ struct Image(String);
 
 impl Image {
     fn with(change: &str) -> Self {
-        let (name, source) = (format!("jeroboam/variant:{}", crate::member::free_port()), docker(&["create", BUSYBOX]));
+        let name = format!("jeroboam/variant:{}", crate::member::free_port());
+        let source = docker(&["create", BUSYBOX]);
         docker(&["commit", "--change", change, source.trim(), &name]);
         docker(&["rm", source.trim()]);
         Self(name)
@@ -60,7 +61,8 @@ fn a_rollout_outlasts_its_owner_and_a_broken_image_stops_at_the_first_replica() 
     if !has_docker(&[]) {
         return;
     }
-    let (next, broken) = (Image::with("ENV RELEASE=2"), Image::with(r#"ENTRYPOINT ["false"]"#));
+    let next = Image::with("ENV RELEASE=2");
+    let broken = Image::with(r#"ENTRYPOINT ["false"]"#);
     let mut tenant = Tenant::with_docker(3);
     let _cluster = Cluster::create(&tenant, DOCKER, "");
     tenant.text(&format!("container run --cluster web --name site --replicas 3 -e KEY=old -p 19610:80 {SERVICE} {BUSYBOX} {SERVER}"));
@@ -153,7 +155,8 @@ fn a_failed_update_is_recorded_with_the_replicas_as_they_are() {
 fn after_any_sequence_of_commands_the_engine_runs_the_container_as_shown() {
     let steps =
         vec!["scale c 3", "scale c 1", "update c -e A=#", "update c -m 1#m --cpus 0.5", "rollback c", "stop c", "restart c", "lose"];
-    let (orders, mut runner) = (Just(steps).prop_shuffle(), TestRunner::deterministic());
+    let orders = Just(steps).prop_shuffle();
+    let mut runner = TestRunner::deterministic();
     let rounds = std::env::var("JEROBOAM_TEST_ROUNDS").map_or(1, |rounds| rounds.parse().unwrap());
     // Each round has a new container, because the pause before a lost replica returns keeps growing.
     (0..rounds).for_each(|_| check_sequence(orders.new_tree(&mut runner).unwrap().current()));
@@ -181,7 +184,8 @@ fn check_sequence(drawn: Vec<&str>) {
             replicas = inspect(&shown);
             assert_eq!(replicas.len() as u64, shown["replicas"].as_u64().unwrap_or(1));
             let memory = shown["memory"].as_str().map_or(0, |size| size.trim_end_matches('m').parse::<u64>().unwrap() << 20);
-            let (variable, cpus) = (format!("A={}", shown["environment"]["A"].as_str().unwrap()), u64::from(shown["cpus"] == "0.5"));
+            let variable = format!("A={}", shown["environment"]["A"].as_str().unwrap());
+            let cpus = u64::from(shown["cpus"] == "0.5");
             for replica in &replicas {
                 let limits = &replica["HostConfig"];
                 let actual = json!([replica["State"]["Running"], replica["Config"]["Env"][0], limits["Memory"], limits["NanoCpus"]]);

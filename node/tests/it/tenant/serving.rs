@@ -133,7 +133,8 @@ fn a_web_server_from_a_private_registry_outlasts_its_crash_and_its_owner() {
         return;
     }
     let mut tenant = Tenant::with_docker(3);
-    let (registry, _cluster) = (Registry::start(tenant.directory.path()), Cluster::create(&tenant, DOCKER, ""));
+    let registry = Registry::start(tenant.directory.path());
+    let _cluster = Cluster::create(&tenant, DOCKER, "");
     let run = |name: &str, password: &str| {
         fs::write(tenant.directory.path().join("password"), format!("{password}\r\n")).unwrap();
         let flags = "-p 80 --restart on-failure --health-cmd 'wget -q -O /dev/null http://127.0.0.1/passwd' --health-interval 1s";
@@ -160,7 +161,8 @@ fn a_web_server_from_a_private_registry_outlasts_its_crash_and_its_owner() {
     docker(&["exec", "-d", &name, "touch", "/tmp/crash"]);
     wait_until("the container is restarted", || docker(&["inspect", "-f", "{{.RestartCount}}", &name]) == "1\n" && answers(&address));
 
-    let (owner, is_over) = (tenant.owner(), AtomicBool::new(false));
+    let owner = tenant.owner();
+    let is_over = AtomicBool::new(false);
     let probes = std::thread::scope(|scope| {
         let probe =
             || (!is_over.load(Ordering::Relaxed)).then(|| (answers(&address), std::thread::park_timeout(Duration::from_millis(50))).0);
@@ -174,7 +176,8 @@ fn a_web_server_from_a_private_registry_outlasts_its_crash_and_its_owner() {
     });
     assert!(probes.len() > 5 && !probes.contains(&false), "{probes:?}");
 
-    let (backup, image) = (tenant.members[(owner + 1) % 3].ask(&["backup", "save", "-"]).stdout, registry.image());
+    let backup = tenant.members[(owner + 1) % 3].ask(&["backup", "save", "-"]).stdout;
+    let image = registry.image();
     assert!(backup_has(&backup, &[&image]) && !backup_has(&backup, &[PASSWORD, SECRET]));
     for member in &tenant.members {
         assert!(!files_with(&member.data, &[&image]).is_empty(), "the search finds plain text");
@@ -197,7 +200,8 @@ fn followed_logs_continue_through_the_death_of_the_relay_and_of_the_owner() {
     let [relay, other] = [1, 2].map(|step| (owner + step) % 3);
     let urls = [relay, other].map(|index| format!("http://{}", tenant.members[index].address)).join(",");
     let mut child = tenant.command(&format!("container logs --follow counter --url {urls}")).stdout(Stdio::piped()).spawn().unwrap();
-    let (mut lines, mut followed) = (BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap), Vec::new());
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let mut followed = Vec::new();
     // Reads up to a line that was written after this call.
     let mut catch_up = || {
         let newest: usize = docker(&["logs", "--tail", "1", &name]).trim().parse().unwrap_or(0);
@@ -244,7 +248,8 @@ fn check_replicas_and_sessions(tenant: &Tenant) {
     let mut script = crate::member::isolated(Command::new("script"));
     script.args(["-qec", &client, "/dev/null"]).env("JEROBOAM_URL", tenant.urls()).env("OS_TOKEN", "secret");
     let mut child = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let (mut keys, mut screen) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
+    let mut keys = child.stdin.take().unwrap();
+    let mut screen = BufReader::new(child.stdout.take().unwrap());
     screen.read_until(b'#', &mut Vec::new()).unwrap();
     keys.write_all(b"sh -c 'stty size; sleep 600'\r").unwrap();
     assert!((&mut screen).lines().any(|line| line.unwrap() == "31 97"));

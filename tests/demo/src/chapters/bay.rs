@@ -37,7 +37,9 @@ pub(super) async fn make(demo: &mut Demo) -> Result<()> {
     let bay = post(demo, "/v1/bays", json!({"name": "demo-bay", "baymodel_id": model, "node_count": 1})).await?;
     let bay = text(&bay, "uuid")?.to_owned();
     demo.bay = Some(bay.clone());
-    let (rest, address, path) = (demo.rest.clone(), demo.any()?, format!("/v1/bays/{bay}"));
+    let rest = demo.rest.clone();
+    let address = demo.any()?;
+    let path = format!("/v1/bays/{bay}");
     let mut seen = String::new();
     let done = until(BAY, "CREATE_COMPLETE", async || {
         let answer = rest.get(&address, &path).await.ok()?;
@@ -66,7 +68,8 @@ async fn share_out(demo: &mut Demo, model: &str) -> Result<()> {
         let bay = post(demo, "/v1/bays", spec).await?;
         demo.others.push(text(&bay, "uuid")?.to_owned());
     }
-    let (rest, address) = (demo.rest.clone(), demo.any()?);
+    let rest = demo.rest.clone();
+    let address = demo.any()?;
     for bay in &demo.others {
         let path = format!("/v1/bays/{bay}");
         until(BAY, "every bay to reach CREATE_COMPLETE", async || {
@@ -87,7 +90,9 @@ pub(super) async fn run_container(demo: &mut Demo) -> Result<()> {
     let container = post(demo, "/v1/containers", spec).await?;
     demo.container = text(&container, "uuid")?.to_owned();
     took("created, not started", started.elapsed());
-    let (rest, address, path) = (demo.rest.clone(), demo.any()?, format!("/v1/containers/{}", demo.container));
+    let rest = demo.rest.clone();
+    let address = demo.any()?;
+    let path = format!("/v1/containers/{}", demo.container);
     rest.call(&address, "PUT", &format!("{path}/start")).await?;
     took("started", started.elapsed());
     let logs = until(Duration::from_secs(20), "two lines in the container's log", async || {

@@ -25,7 +25,8 @@ const MOVE: Duration = Duration::from_secs(20);
 pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration> {
     chapter("4. The leader is killed in the middle of a stream of creates");
     let victim = line_up(demo).await?;
-    let (rest, bay) = (demo.rest.clone(), demo.bay()?);
+    let rest = demo.rest.clone();
+    let bay = demo.bay()?;
     let container = docker::containers(&bay).await?.first().cloned().context("Docker lists no container of the bay")?;
     let before = docker::process_info(&container).await?;
     let mut survivors = demo.addresses();
@@ -66,12 +67,14 @@ pub(super) async fn kill_the_leader(demo: &mut Demo) -> Result<Duration> {
 }
 
 async fn bring_back(demo: &mut Demo, victim: usize) -> Result<()> {
-    let (rest, started) = (demo.rest.clone(), Instant::now());
+    let rest = demo.rest.clone();
+    let started = Instant::now();
     demo.members.spawn(victim, &Settings::new())?;
     demo.members.ready(victim).await?;
     line(&format!("member {victim} restarted on its data directory and was ready after {}", span(started.elapsed())));
     let back = Instant::now();
-    let (addresses, own) = (demo.addresses(), demo.members.member(victim)?.address.clone());
+    let addresses = demo.addresses();
+    let own = demo.members.member(victim)?.address.clone();
     let goal = super::furthest(&rest, &addresses).await;
     let caught_up = async || (super::applied(&rest, &own).await? >= goal).then_some(());
     until(Duration::from_secs(30), "the restarted member to catch up", caught_up).await?;
@@ -81,7 +84,9 @@ async fn bring_back(demo: &mut Demo, victim: usize) -> Result<()> {
 
 /// Transfers leadership to the bay's owner, so that one kill hits both roles.
 async fn line_up(demo: &mut Demo) -> Result<usize> {
-    let (rest, bay, any) = (demo.rest.clone(), demo.bay()?, demo.any()?);
+    let rest = demo.rest.clone();
+    let bay = demo.bay()?;
+    let any = demo.any()?;
     let (victim, _) = owner(&rest, &any, &bay).await.context("the bay has no owner")?;
     let addresses = demo.addresses();
     let leading = until(Duration::from_secs(10), "a leader", async || leader(&rest, &addresses).await).await?;

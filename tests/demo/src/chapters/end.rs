@@ -13,7 +13,9 @@ use crate::{
 
 pub(super) async fn clean_up(demo: &mut Demo) -> Result<()> {
     chapter("7. Cleaning up");
-    let (rest, address, bay) = (demo.rest.clone(), demo.any()?, demo.bay()?);
+    let rest = demo.rest.clone();
+    let address = demo.any()?;
+    let bay = demo.bay()?;
     let started = Instant::now();
     rest.call(&address, "DELETE", &format!("/v1/containers/{}", demo.container)).await?;
     took("container deleted", started.elapsed());
@@ -29,7 +31,8 @@ pub(super) async fn clean_up(demo: &mut Demo) -> Result<()> {
             (answer.status == 404).then_some(())
         })
         .await?;
-        let (containers, networks) = (docker::containers(bay).await?.len(), docker::networks(bay).await?.len());
+        let containers = docker::containers(bay).await?.len();
+        let networks = docker::networks(bay).await?.len();
         ensure!(containers + networks == 0, "Docker still lists {containers} containers and {networks} networks of bay {bay}");
     }
     took("all bays deleted", started.elapsed());

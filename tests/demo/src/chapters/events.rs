@@ -8,7 +8,9 @@ use crate::console::{chapter, line, quote};
 /// Prints `jeroboam events` for the bay, and checks that it shows the kill.
 pub(super) async fn tell(demo: &mut Demo) -> Result<()> {
     chapter("5. The bay's event log");
-    let (rest, bay, any) = (demo.rest.clone(), demo.bay()?, demo.any()?);
+    let rest = demo.rest.clone();
+    let bay = demo.bay()?;
+    let any = demo.any()?;
     let (_, epoch) = owner(&rest, &any, &bay).await.context("the bay has no owner")?;
     let told = demo.members.command(3, &["events", &bay]).await?;
     line(&format!("$ jeroboam events {bay} --data-dir {}", demo.members.member(3)?.data.display()));

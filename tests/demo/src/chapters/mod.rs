@@ -43,7 +43,8 @@ impl Demo {
         let binary = std::env::current_exe()?.with_file_name("jeroboam");
         let builder = Group::builder(&binary, directory).token(Token::new(TOKEN, "demo", "alice", "admin"));
         let members = PORTS.into_iter().fold(builder, |builder, port| builder.member_at("127.0.0.1", port)).build().await?;
-        let (rest, directory) = (Rest::new()?, directory.to_owned());
+        let rest = Rest::new()?;
+        let directory = directory.to_owned();
         Ok(Self { rest, members, directory, bay: None, others: Vec::new(), container: String::new(), made: Vec::new() })
     }
 

@@ -64,7 +64,8 @@ impl BootingCloud {
         });
         let password = directory.join("openstack-password");
         fs::create_dir_all(directory).and_then(|()| fs::write(&password, PASSWORD)).map_err(Error::file("write", &password))?;
-        let (identity, password) = (self.backend.identity(), password.display().to_string());
+        let identity = self.backend.identity();
+        let password = password.display().to_string();
         let login = [("auth_url", identity.as_str()), ("user", "driver"), ("project", project), ("password_file", &password)];
         // The servers ignore this URL.
         let settings = login.into_iter().chain([("api_url", "https://127.0.0.1:1"), ("api_cidr", "127.0.0.0/8"), ("poll", "200ms")]);
@@ -114,11 +115,13 @@ impl BootingCloud {
 
     fn read(&self, server: &Value, script: &str) -> Option<Booted> {
         let between = |start: String, end| Some(script.rsplit_once(&start)?.1.split_once(end)?.0.to_owned());
-        let (setting, file) = (|name| between(format!("\n{name}="), "\n"), |name| between(format!("\nhold {name} <<'END'\n"), "\nEND\n"));
+        let setting = |name| between(format!("\n{name}="), "\n");
+        let file = |name| between(format!("\nhold {name} <<'END'\n"), "\nEND\n");
         let floating = self.list("floatingips").into_iter().find(|address| address["port_id"] == server["networks"][0]["port"])?;
-        let (floating, certificate) = (floating["floating_ip_address"].as_str()?.parse().ok()?, file("ca.crt")?);
-        let (name, api) =
-            (format!("{}-{:0>6}", setting("PREFIX")?, setting("NUMBER")?), file("ca.key").map(|key| (floating, certificate, key)));
+        let floating = floating["floating_ip_address"].as_str()?.parse().ok()?;
+        let certificate = file("ca.crt")?;
+        let name = format!("{}-{:0>6}", setting("PREFIX")?, setting("NUMBER")?);
+        let api = file("ca.key").map(|key| (floating, certificate, key));
         Some(Booted { cluster: setting("CLUSTER")?, name, address: setting("ADDRESS")?, api })
     }
 

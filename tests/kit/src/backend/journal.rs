@@ -143,7 +143,8 @@ impl Journal {
         }
         let arrival = self.place();
         let fence = caller.map_or(0, |caller| self.fence(&caller.cluster));
-        let (caller, key) = (caller.cloned(), key.into());
+        let caller = caller.cloned();
+        let key = key.into();
         let outcome = Outcome::Pending;
         self.calls.push(Call { arrival, at, judged: None, answered: None, caller, verb, changes, key, fence, outcome });
         Some(self.calls.len() - 1)
@@ -175,7 +176,9 @@ impl Journal {
         let Some(index) = line else { return };
         let fence = self.calls.get(index).and_then(|call| call.caller.as_ref()).map_or(0, |caller| self.fence(&caller.cluster));
         if let Some(call) = self.calls.get_mut(index) {
-            (call.judged, call.outcome, call.fence) = (Some(place), outcome, fence);
+            call.judged = Some(place);
+            call.outcome = outcome;
+            call.fence = fence;
             if let Some(key) = key {
                 call.key = key.into();
             }

@@ -71,9 +71,14 @@ impl Listener {
         let failed = |error| Error::Setup(format!("a mock failed to listen on {address}: {error}"));
         let mut listener = bind(address).and_then(|socket| socket.listen(BACKLOG)).map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        let (tls, (open, mut is_open), mut accepts) = (Arc::new(RwLock::new(None)), watch::channel(true), JoinSet::new());
-        let (frozen, accepted) = (watch::Sender::new(()), Arc::new(AtomicUsize::new(0)));
-        let (current, freezes, count) = (Arc::clone(&tls), frozen.clone(), Arc::clone(&accepted));
+        let tls = Arc::new(RwLock::new(None));
+        let (open, mut is_open) = watch::channel(true);
+        let mut accepts = JoinSet::new();
+        let frozen = watch::Sender::new(());
+        let accepted = Arc::new(AtomicUsize::new(0));
+        let current = Arc::clone(&tls);
+        let freezes = frozen.clone();
+        let count = Arc::clone(&accepted);
         accepts.spawn(async move {
             let mut connections = JoinSet::new();
             loop {
@@ -195,7 +200,8 @@ where
     F: Future<Output = Result<Response<Body>, Lost>> + Send + 'static,
 {
     let service = service_fn(move |request: Request<Incoming>| {
-        let (handler, (head, body)) = (handler.clone(), request.into_parts());
+        let handler = handler.clone();
+        let (head, body) = request.into_parts();
         async move {
             let body = Limited::new(body, BODY).collect().await.map_err(|_| Lost)?.to_bytes();
             handler(head, body).await

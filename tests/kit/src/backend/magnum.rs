@@ -32,9 +32,11 @@ impl Authority {
     pub fn generate(name: &str, now: Duration, is_rsa: bool) -> Result<Self, Error> {
         let generate = || {
             let key = KeyPair::generate_for(if is_rsa { &PKCS_RSA_SHA256 } else { &PKCS_ECDSA_P256_SHA256 })?;
-            let (mut subject, now) = (CertificateParams::default(), rcgen::date_time_ymd(1970, 1, 1) + now);
+            let mut subject = CertificateParams::default();
+            let now = rcgen::date_time_ymd(1970, 1, 1) + now;
             subject.distinguished_name.push(DnType::CommonName, name);
-            (subject.is_ca, subject.not_before) = (IsCa::Ca(BasicConstraints::Constrained(0)), now - DAY);
+            subject.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+            subject.not_before = now - DAY;
             subject.not_after = now + 1825 * DAY;
             Ok(Self { name: name.to_owned(), certificate: subject.self_signed(&key)?.pem(), key: key.serialize_pem() })
         };
@@ -155,7 +157,8 @@ impl MagnumCluster {
     /// Returns its address in the subnet and its floating IP.
     fn add_balancer(&mut self, cloud: &mut Cloud, purposes: [&'static str; 2], descriptions: [&str; 2]) -> (String, String) {
         let port = json!({"device_owner": "Octavia", "fixed_ips": [{"subnet_id": self.id("subnet")}]});
-        let (port, floating) = (self.add(cloud, "virtual IP", "ports", port), cloud.next_floating_ip);
+        let port = self.add(cloud, "virtual IP", "ports", port);
+        let floating = cloud.next_floating_ip;
         let fixed = text(&port["fixed_ips"][0]["ip_address"]);
         let balancer = json!({
             "name": format!("{}-{}", Self::RELEASE, purposes[0]), "description": descriptions[0], "provisioning_status": "ACTIVE",
@@ -173,7 +176,8 @@ impl MagnumCluster {
     /// Adds a running server with its port and, for a master, its member of the pool.
     pub fn add_machine(&mut self, cloud: &mut Cloud, is_master: bool) -> Machine {
         let (group, tier) = if is_master { ("control-plane", "controlplane") } else { ("default-worker", "worker") };
-        let (name, [image, flavor]) = (format!("{}-{group}-x{}", Self::RELEASE, self.booted), &self.hardware);
+        let name = format!("{}-{group}-x{}", Self::RELEASE, self.booted);
+        let [image, flavor] = &self.hardware;
         let port = json!({"name": name, "security_groups": [self.id(tier)], "fixed_ips": [{"subnet_id": self.id("subnet")}]});
         let port = cloud.add_port(port);
         let server = json!({
@@ -182,7 +186,8 @@ impl MagnumCluster {
             "flavor": {"original_name": flavor["name"], "vcpus": flavor["vcpus"], "ram": flavor["ram"]},
             "OS-EXT-AZ:availability_zone": "nova",
         });
-        let (server, address) = (text(&cloud.resources.add("servers", server)["id"]), text(&port["fixed_ips"][0]["ip_address"]));
+        let server = text(&cloud.resources.add("servers", server)["id"]);
+        let address = text(&port["fixed_ips"][0]["ip_address"]);
         let machine = Machine { name, server, port: text(&port["id"]), address, is_master };
         cloud.resources.find_mut("ports", &machine.port).into_iter().for_each(|port| port["device_id"] = json!(machine.server));
         let balancer = cloud.resources.find_mut("loadbalancers", self.id("balancer")).filter(|_| is_master);
@@ -230,7 +235,8 @@ impl MagnumCluster {
 
     /// Returns the body of `POST /v1/jeroboam/import/cluster`, given the UUID of its template.
     pub fn import_request(&self, template: &str) -> Value {
-        let ([image, flavor], created) = (&self.hardware, "2025-03-04T05:06:07+00:00");
+        let [image, flavor] = &self.hardware;
+        let created = "2025-03-04T05:06:07+00:00";
         let group = |role: &str, uuid: &str| {
             json!({
                 "uuid": uuid, "name": format!("default-{role}"), "role": role, "node_count": self.nodes(role == "master").len(),

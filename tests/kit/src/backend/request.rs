@@ -89,7 +89,8 @@ impl BackendRequest {
         if let Some(request) = own.or_else(|| KubernetesRequest::read(kubernetes::PATH, head, body).map(Self::Kubernetes)) {
             return request;
         }
-        let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
+        let path = head.uri.path();
+        let query = head.uri.query().unwrap_or_default();
         let path = path.strip_prefix("/v1.").map_or(path, |rest| rest.trim_start_matches(|char: char| char.is_ascii_digit()));
         let find = |routes: &[(&'static str, &str, &str)]| {
             routes
@@ -175,7 +176,8 @@ pub(super) fn decoded(text: &str) -> String {
         let hex = |byte: Option<u8>| byte.and_then(|byte| char::from(byte).to_digit(16)).and_then(|digit| u8::try_from(digit).ok());
         match byte {
             b'%' => {
-                let (high, low) = (hex(rest.next()).unwrap_or(0), hex(rest.next()).unwrap_or(0));
+                let high = hex(rest.next()).unwrap_or(0);
+                let low = hex(rest.next()).unwrap_or(0);
                 out.push(high * 16 + low);
             }
             b'+' => out.push(b' '),

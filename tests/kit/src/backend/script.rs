@@ -93,7 +93,8 @@ impl Script {
         let (from, to) = if late { (self.late.1, self.late.2) } else { self.change };
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         let before = Duration::from_micros(rng.between(micros(from), micros(to)));
-        let (fails, loses) = (rng.percent(self.failed), rng.percent(self.lost));
+        let fails = rng.percent(self.failed);
+        let loses = rng.percent(self.lost);
         if !matches!(ask, BackendRequest::Cloud(_) | BackendRequest::Marathon(_) | BackendRequest::Swarm(_)) {
             return CallOutcome { before, fails, loses, hangs, takes: Duration::ZERO, breaks: false };
         }

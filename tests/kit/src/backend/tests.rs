@@ -107,7 +107,8 @@ async fn health_flips_every_n_polls() {
 
 #[tokio::test]
 async fn the_calls_of_one_poll_count_once_in_either_order() {
-    let (rig, list) = (Rig::with(Script { flap: 2, ..Script::default() }).await, "/containers/json");
+    let rig = Rig::with(Script { flap: 2, ..Script::default() }).await;
+    let list = "/containers/json";
     for (poll, status) in [(&["/info", list][..], 200), (&[list, "/info"], 500), (&["/info"], 500), (&[list], 200)] {
         for path in poll {
             assert_eq!(rig.call(Method::GET, path, 7, &[]).await.unwrap(), status, "{poll:?}");

@@ -28,7 +28,8 @@ impl Tls {
     /// Issues a certificate for this address from a CA, and accepts the clients of that CA.
     pub fn issue(ca_certificate: &str, ca_key: &str, address: IpAddr) -> Result<Self, Error> {
         let issue = || {
-            let (issuer, key) = (Issuer::from_ca_cert_pem(ca_certificate, KeyPair::from_pem(ca_key)?)?, KeyPair::generate()?);
+            let issuer = Issuer::from_ca_cert_pem(ca_certificate, KeyPair::from_pem(ca_key)?)?;
+            let key = KeyPair::generate()?;
             let certificate = CertificateParams::new([address.to_string()])?.signed_by(&key, &issuer)?;
             Ok(Self { certificate: certificate.pem(), key: key.serialize_pem(), client_cas: ca_certificate.to_owned() })
         };
@@ -38,7 +39,8 @@ impl Tls {
     /// Builds the configuration for rustls.
     pub fn server_config(&self) -> Result<ServerConfig, Box<dyn std::error::Error>> {
         let certificates = |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
-        let (mut roots, provider) = (RootCertStore::empty(), Arc::new(aws_lc_rs::default_provider()));
+        let mut roots = RootCertStore::empty();
+        let provider = Arc::new(aws_lc_rs::default_provider());
         certificates(&self.client_cas)?.into_iter().try_for_each(|ca| roots.add(ca))?;
         let verifier = if self.client_cas.is_empty() {
             WebPkiClientVerifier::no_client_auth()

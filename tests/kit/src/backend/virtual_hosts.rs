@@ -42,7 +42,9 @@ impl VirtualHosts {
     /// Listens on this port, or with 0 on a free one. A connection to an address without a host is closed.
     pub fn start(port: u16) -> Result<Self, Error> {
         let failed = |error| Error::Setup(format!("a mock failed to listen on port {port} of the loopback device: {error}"));
-        let (listener, hosts, mut accepts) = (listen(port).map_err(failed)?, Arc::<Hosts>::default(), JoinSet::new());
+        let listener = listen(port).map_err(failed)?;
+        let hosts = Arc::<Hosts>::default();
+        let mut accepts = JoinSet::new();
         let port = listener.local_addr().map_err(failed)?.port();
         accepts.spawn(accept(listener, Arc::clone(&hosts)));
         Ok(Self { port, hosts, _accepts: accepts })

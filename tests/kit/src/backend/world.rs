@@ -133,7 +133,8 @@ impl World {
     }
 
     fn docker(&mut self, request @ Routed { verb, key, body, .. }: &Routed) -> (Answer, Effect) {
-        let (label, no_container) = (|| request.filter("label").into_iter().next(), || nothing(404, "No such container"));
+        let label = || request.filter("label").into_iter().next();
+        let no_container = || nothing(404, "No such container");
         match *verb {
             "ping" => looked(json!("OK")),
             "version" => {
@@ -343,7 +344,8 @@ impl World {
             _ => return nothing(409, "not possible in this state"),
         };
         one.state = next;
-        let (name, labels) = (one.name.clone(), one.labels.clone());
+        let name = one.name.clone();
+        let labels = one.labels.clone();
         let event = match action {
             "restart" => "start",
             "stop" => "die",

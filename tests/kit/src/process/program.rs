@@ -43,7 +43,8 @@ pub struct Program {
 impl Program {
     /// Prepares a process without starting it. Its output is appended to `log`.
     pub fn new(name: &str, binary: &Path, arguments: Vec<String>, log: PathBuf) -> Self {
-        let (launcher, environment) = (Vec::new(), BTreeMap::new());
+        let launcher = Vec::new();
+        let environment = BTreeMap::new();
         Self { name: name.into(), launcher, binary: binary.to_owned(), arguments, environment, log, stdout: None, child: None, starts: 0 }
     }
 
@@ -54,7 +55,8 @@ impl Program {
 
     /// Logs to other files from the next start on, with standard output apart from standard error.
     pub fn set_logs(&mut self, stdout: PathBuf, stderr: PathBuf) {
-        (self.stdout, self.log) = (Some(stdout), stderr);
+        self.stdout = Some(stdout);
+        self.log = stderr;
     }
 
     /// Adds an environment variable for the next start.
@@ -291,7 +293,8 @@ pub async fn run(binary: &Path, arguments: &[&str], limit: Duration) -> Result<S
 pub async fn stdout(command: std::process::Command, limit: Duration) -> Result<String, Error> {
     let program = describe(&command);
     let output = output(command, limit).await?;
-    let (out, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let out = String::from_utf8_lossy(&output.stdout);
+    let errors = String::from_utf8_lossy(&output.stderr);
     if output.status.success() {
         return Ok(out.into_owned());
     }

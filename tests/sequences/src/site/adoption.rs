@@ -165,7 +165,8 @@ impl Site {
     /// The members keep the rules of the old driver as they are, so the user puts back the one that opens the API.
     pub(super) fn restore_inherited_rule(&mut self) -> Option<()> {
         let group = self.cloud.resources.find_mut("security_groups", self.adoption.as_ref()?.cluster.id("controlplane"))?;
-        let (rules, port) = (&mut group["security_group_rules"], MagnumCluster::PORT);
+        let rules = &mut group["security_group_rules"];
+        let port = MagnumCluster::PORT;
         if items(rules).iter().all(|rule| rule["port_range_min"] != port) {
             rules.as_array_mut()?.push(json!({"id": "api", "direction": "ingress", "protocol": "tcp", "port_range_min": port}));
         }

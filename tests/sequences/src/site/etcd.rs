@@ -113,8 +113,8 @@ impl Site {
                 .on_our_behalf(&format!("etcd removes {}", body["ID"]), |site| site.remove_member(text(&body["ID"])))
                 .map(|()| json!({})),
             "/v3/maintenance/snapshot" => {
-                let (bytes, line) =
-                    (self.etcd.snapshots.len().to_string(), |blob: &[u8]| json!({"result": {"blob": STANDARD.encode(blob)}}));
+                let bytes = self.etcd.snapshots.len().to_string();
+                let line = |blob: &[u8]| json!({"result": {"blob": STANDARD.encode(blob)}});
                 self.etcd.snapshots.push((self.kubernetes.clone(), self.etcd.minor.clone()));
                 Ok(format!("{}\n{}\n", line(bytes.as_bytes()), line(&Sha256::digest(&bytes))).into())
             }

@@ -70,14 +70,16 @@ impl Site {
     fn harm_node(&mut self, action: Action, choice: usize, is_master: bool) -> Option<()> {
         let nodes = Vec::from_iter(self.nodes().filter(|node| node.is_master == is_master));
         let id = nodes.get(choice.checked_rem(nodes.len())?)?.server.clone();
-        let (guest, server) = (self.guests.get_mut(&id)?, self.cloud.resources.find_mut("servers", &id)?);
+        let guest = self.guests.get_mut(&id)?;
+        let server = self.cloud.resources.find_mut("servers", &id)?;
         match action {
             Action::ComputeDown => (guest.compute_is_down, server["compute_is_down"]) = (true, true.into()),
             Action::LockMaster => server["locked"] = true.into(),
             Action::EtcdCrashes => (guest.etcd_has_crashed, guest.lacks_etcd_pod) = (true, choice >= 3),
             Action::RenewalFails => guest.renewal_has_failed = true,
             Action::MoveFloatingIp => {
-                let (port, own) = (server["networks"][0]["port"].clone(), self.cloud.add_port(json!({"name": "of the user"})));
+                let port = server["networks"][0]["port"].clone();
+                let own = self.cloud.add_port(json!({"name": "of the user"}));
                 self.protected.push(("ports", text(&own["id"]).to_owned()));
                 let address = self.cloud.resources.all("floatingips").iter_mut().find(|address| address["port_id"] == port)?;
                 address["port_id"] = own["id"].clone();

@@ -103,7 +103,8 @@ impl Site {
         }
         let nodes = self.kubernetes.list("/api/v1/nodes");
         for metadata in nodes.iter().map(|node| &node["metadata"]) {
-            let (name, guest) = (text(&metadata["name"]), self.guests.get(text(&metadata["uid"])));
+            let name = text(&metadata["name"]);
+            let guest = self.guests.get(text(&metadata["uid"]));
             let is_up = guest.is_some_and(|guest| self.runs_kubelet(guest));
             self.ensure(&format!("/api/v1/nodes/{name}"), &readiness(is_up));
             if metadata["labels"][MASTER].is_string() {
@@ -129,7 +130,8 @@ impl Site {
             DNS,
             &json!({"metadata": {"labels": {"kubernetes.io/service-name": "kube-dns"}}, "endpoints": [{"conditions": {"ready": dns}}]}),
         );
-        let (all, ready) = (nodes.len(), if proxy { nodes.len() } else { 0 });
+        let all = nodes.len();
+        let ready = if proxy { nodes.len() } else { 0 };
         let status = json!({
             "desiredNumberScheduled": all, "updatedNumberScheduled": all, "numberReady": ready, "numberAvailable": ready,
             "observedGeneration": u32::MAX,

@@ -87,8 +87,10 @@ impl fmt::Debug for SharedSite {
 
 impl SharedSite {
     pub(crate) fn new(hosts: usize, is_verbose: bool) -> Self {
-        let (mut cloud, mut kubernetes) = (Cloud::with_all_services(), Kubernetes::default());
-        (cloud.hosts, kubernetes.page_size) = (hosts, 500);
+        let mut cloud = Cloud::with_all_services();
+        let mut kubernetes = Kubernetes::default();
+        cloud.hosts = hosts;
+        kubernetes.page_size = 500;
         cloud.identity.add_token("demo", describe_token("demo", Scope::Project("demo"), &["member"]));
         cloud.identity.add_token("admin", describe_token("admin", Scope::Project("admin"), &["admin"]));
         cloud.resources.add("networks", json!({"name": "public", "router:external": true}));
@@ -151,7 +153,9 @@ impl Site {
     /// Runs a call of the product or a part of its scripts, and checks invariants 1, 2 and 6.
     fn on_our_behalf<T>(&mut self, call: &str, effect: impl FnOnce(&mut Self) -> T) -> T {
         let state = |site: &Self| [site.api_works(), site.has_quorum(), site.has_data(), site.pool_has_user_member()];
-        let (before, guarded, result) = (state(self), self.guarded_resources(), effect(self));
+        let before = state(self);
+        let guarded = self.guarded_resources();
+        let result = effect(self);
         self.follow_servers();
         self.check_guarded(&guarded, call);
         let after = state(self);

@@ -67,7 +67,8 @@ fn keys(bundle: &str) -> impl Iterator<Item = Vec<u8>> {
 impl Guest {
     pub(super) fn inherited(cluster: &MagnumCluster, machine: &Machine, server: &Value) -> Self {
         let files = [("ca.crt", &cluster.ca.certificate), ("ca.key", &cluster.ca.key), ("etcd.key", &cluster.etcd.key)];
-        let (Machine { name, address, is_master, .. }, (image, version)) = (machine.clone(), IMAGES[0]);
+        let Machine { name, address, is_master, .. } = machine.clone();
+        let (image, version) = IMAGES[0];
         let fields = [&server["id"], &server["flavor"]["original_name"], &server["hostId"], &server["OS-EXT-AZ:availability_zone"]];
         let [server, flavor, host, zone] = fields.map(|field| text(field).to_owned());
         Self {
@@ -125,7 +126,8 @@ impl Guest {
 
     pub(super) fn notice_rotation(&mut self, annotation: &str) {
         if self.phase == Phase::Idle && !annotation.is_empty() && annotation != self.rotation {
-            (self.phase, self.rotation) = (Phase::Rotating, annotation.to_owned());
+            self.phase = Phase::Rotating;
+            self.rotation = annotation.to_owned();
         }
     }
 
@@ -144,12 +146,14 @@ impl Guest {
 
     async fn send(&self, member: &Member, mut body: Value) -> Result<Response> {
         let token = if self.phase == Phase::Rotating { format!("{}.{}", self.setting("CLUSTER"), self.server) } else { self.token.clone() };
-        (body["token"], body["claim"]) = (token.into(), self.server.clone().into());
+        body["token"] = token.into();
+        body["claim"] = self.server.clone().into();
         member.send("POST /v1/join", &body, false).await
     }
 
     async fn fetch_snapshot(&self, member: &Member) -> Result<Option<usize>> {
-        let (part, mut bytes) = (self.send(member, json!({"part": 0})).await?, Vec::new());
+        let part = self.send(member, json!({"part": 0})).await?;
+        let mut bytes = Vec::new();
         let length = flate2::read::GzDecoder::new(&part.body[..]).read_to_end(&mut bytes).unwrap_or_default();
         Ok(String::from_utf8_lossy(&bytes[..length.saturating_sub(32)]).parse().ok())
     }

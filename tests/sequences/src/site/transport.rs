@@ -39,7 +39,8 @@ impl Site {
 
     fn acceptor(&self, tls: &Tls) -> Result<TlsAcceptor> {
         let mut config = tls.server_config().map_err(|error| anyhow!("{error}"))?;
-        (config.time_provider, config.send_tls13_tickets) = (self.clock.clone(), 0);
+        config.time_provider = self.clock.clone();
+        config.send_tls13_tickets = 0;
         config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
         Ok(Arc::new(config).into())
     }
@@ -93,9 +94,12 @@ impl Dialer for SharedSite {
 impl SharedSite {
     /// Returns a connection that lasts while the same master serves the API. etcd's paths differ from those of Kubernetes.
     fn serve(&self, acceptor: TlsAcceptor) -> DuplexStream {
-        let ((near, far), site, closed) = (tokio::io::duplex(1 << 16), self.clone(), self.lock().connections.1.clone());
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let site = self.clone();
+        let closed = self.lock().connections.1.clone();
         tokio::spawn(closed.run_until_cancelled_owned(async move {
-            let (stream, service) = (TokioIo::new(acceptor.accept(far).await?), service_fn(move |request| site.clone().respond(request)));
+            let stream = TokioIo::new(acceptor.accept(far).await?);
+            let service = service_fn(move |request| site.clone().respond(request));
             auto::Builder::new(TokioExecutor::new()).serve_connection_with_upgrades(stream, service).await
         }));
         near
@@ -106,7 +110,8 @@ impl SharedSite {
             return self.forward_port(request);
         }
         let (head, body) = request.into_parts();
-        let (body, mut site) = (body.collect().await?.to_bytes(), self.lock());
+        let body = body.collect().await?.to_bytes();
+        let mut site = self.lock();
         let version = site.serving_master().context("the API is down")?.version.clone();
         let request = KubernetesRequest::read("", &head, &body).context("invalid request")?;
         Ok(match (head.uri.path(), site.kubernetes.watch(&request)) {

@@ -60,7 +60,8 @@ impl Cluster {
 
     /// Queries all keys through the JSON gateway, with these options.
     fn range(&self, mut request: Value) -> Result<Value> {
-        (request["key"], request["range_end"]) = ("AA==".into(), "AA==".into());
+        request["key"] = "AA==".into();
+        request["range_end"] = "AA==".into();
         let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(60)).build()?;
         let request = http.post(format!("http://{}/v3/kv/range", self.endpoints()[0])).json(&request);
         Ok(crate::runtime()?.block_on(async { request.send().await?.error_for_status()?.json().await })?)

@@ -14,7 +14,8 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Prints the table and returns the goal.
 pub(crate) fn run(arguments: &Arguments) -> Result<Vec<Goal>> {
-    let (mut theirs, mut ours) = (Vec::new(), Vec::new());
+    let mut theirs = Vec::new();
+    let mut ours = Vec::new();
     for round in 1..=ROUNDS {
         eprintln!("bench: failover {round} of {ROUNDS} …");
         theirs.push(stall::repeat(|| {
@@ -48,7 +49,8 @@ fn measure(peer: &mut dyn Peer) -> Result<Duration> {
     let killed = Instant::now();
     peer.kill(leader)?;
     runtime.block_on(async {
-        let (mut writes, mut ticks) = (FuturesUnordered::new(), tokio::time::interval(WRITE_INTERVAL));
+        let mut writes = FuturesUnordered::new();
+        let mut ticks = tokio::time::interval(WRITE_INTERVAL);
         while killed.elapsed() < TIMEOUT {
             tokio::select! {
                 _ = ticks.tick() => writes.push(peer.write(&http, (leader + 1) % 3).send()),

@@ -32,7 +32,8 @@ pub(crate) fn run(given: Option<&Path>, baseline: &Path, profiles: Option<&Path>
     let temporary = tempfile::tempdir()?;
     let profiles = std::path::absolute(profiles.unwrap_or(temporary.path()))?;
     std::fs::create_dir_all(&profiles)?;
-    let (before, after) = (count(Some(baseline), &profiles.join("baseline"))?, count(given, &profiles.join("measured"))?);
+    let before = count(Some(baseline), &profiles.join("baseline"))?;
+    let after = count(given, &profiles.join("measured"))?;
     println!("| Per request: baseline / measured | Instructions | Allocations |\n|---|---|---|");
     let mut goals = Vec::new();
     for ((load, before), after) in LOADS.into_iter().zip(before).zip(after) {
@@ -50,7 +51,8 @@ pub(crate) fn run(given: Option<&Path>, baseline: &Path, profiles: Option<&Path>
 
 /// Measures [`LOADS`]. The profiles are named `PREFIX.PID.LOAD`, and the loads count from 1.
 fn count(program: Option<&Path>, prefix: &Path) -> Result<Vec<Cost>> {
-    let (directory, prefix) = (tempfile::tempdir()?, prefix.display());
+    let directory = tempfile::tempdir()?;
+    let prefix = prefix.display();
     let output = format!("--callgrind-out-file={prefix}.%p");
     let wrapper = ["valgrind", "--tool=callgrind", "--fair-sched=yes", "--instr-atstart=no", &output].map(str::to_owned).into();
     let mut settings = Settings { wrapper, ..Settings::default() };
@@ -62,7 +64,8 @@ fn count(program: Option<&Path>, prefix: &Path) -> Result<Vec<Cost>> {
     };
     let send = |call: &Call, requests| measure::send(cluster.endpoints(), call.clone(), CLIENTS, requests);
     send(&cluster.create(true), FILL)?;
-    let (calls, mut costs) = ([cluster.create(true), cluster.read()?], Vec::new());
+    let calls = [cluster.create(true), cluster.read()?];
+    let mut costs = Vec::new();
     control(&["instrumentation", "on"])?;
     for (number, call) in (1..).zip(&calls) {
         // Valgrind translates all code again for these requests, so some may time out.
@@ -80,8 +83,11 @@ fn count(program: Option<&Path>, prefix: &Path) -> Result<Vec<Cost>> {
 
 /// Reads a profile. An allocation is a call from outside the allocators to one of their functions that return memory.
 fn parse(profile: &str) -> Result<Cost> {
-    let (mut inside, mut allocating, mut cost) = (BTreeSet::new(), BTreeSet::new(), Cost::default());
-    let (mut caller, mut callee) = ("", "");
+    let mut inside = BTreeSet::new();
+    let mut allocating = BTreeSet::new();
+    let mut cost = Cost::default();
+    let mut caller = "";
+    let mut callee = "";
     for line in profile.lines() {
         match line.split_once(['=', ':']) {
             Some((kind @ ("fn" | "cfn"), function)) => {

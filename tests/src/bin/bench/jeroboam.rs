@@ -75,7 +75,8 @@ fn program(given: Option<&Path>) -> Result<PathBuf> {
 
 impl Cluster {
     pub(crate) fn start(given: Option<&Path>, directory: &Path, settings: Settings) -> Result<Self> {
-        let (program, directory) = (program(given)?, directory.join(&settings.name));
+        let program = program(given)?;
+        let directory = directory.join(&settings.name);
         std::fs::create_dir_all(&directory)?;
         let pki = directory.join("pki");
         let numbers = (settings.first..).take(settings.ports.len()).map(|number| number.to_string());
@@ -94,7 +95,8 @@ impl Cluster {
             let entry = match (position, &cluster.settings.backup) {
                 (0, None) => vec!["--bootstrap".to_owned()],
                 (0, Some(backup)) => {
-                    let (member, peer) = (cluster.settings.first.to_string(), format!("127.0.0.1:{}", port + 1));
+                    let member = cluster.settings.first.to_string();
+                    let peer = format!("127.0.0.1:{}", port + 1);
                     let restore = ["backup", "restore", "--json", "--cluster", &group, "--member", &member, "--peer", &peer];
                     cluster.restored = Some(json(&cluster.command(&restore).arg(backup).output()?)?);
                     Vec::new()
@@ -120,7 +122,8 @@ impl Cluster {
 
     /// Waits until all members are voters and up.
     pub(crate) fn wait_for_voters(&self) -> Result<()> {
-        let (end, expected) = (Instant::now() + START_TIMEOUT, format!("{0} of {0} voters up", self.members.len()));
+        let end = Instant::now() + START_TIMEOUT;
+        let expected = format!("{0} of {0} voters up", self.members.len());
         while !String::from_utf8_lossy(&self.command(&["status"]).output()?.stdout).contains(&expected) {
             if Instant::now() > end {
                 return Err(format!("the status never says {expected:?}").into());

@@ -74,7 +74,8 @@ impl Member {
 
     /// Returns the milliseconds that a successful request takes.
     async fn time(&self, token: &str, path: &str) -> Result<f64> {
-        let (request, began) = (self.http.get(format!("http://{}{path}", self.cluster.endpoint(0))), Instant::now());
+        let request = self.http.get(format!("http://{}{path}", self.cluster.endpoint(0)));
+        let began = Instant::now();
         request.header("x-auth-token", token).send().await?.error_for_status()?.bytes().await?;
         Ok(began.elapsed().as_secs_f64() * 1e3)
     }

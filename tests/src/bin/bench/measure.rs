@@ -54,9 +54,11 @@ pub(crate) fn send(endpoints: Vec<String>, call: Call, clients: u32, requests: u
 /// Runs a load on the servers with these process IDs. Their CPU time counts until `finish` returns.
 pub(crate) fn run(load: &Load, pids: &[u32], finish: impl FnOnce() -> Result<()>) -> Result<Measured> {
     let generator = [std::process::id()];
-    let (servers_before, generator_before) = (usage::cpu_us(pids)?, usage::cpu_us(&generator)?);
+    let servers_before = usage::cpu_us(pids)?;
+    let generator_before = usage::cpu_us(&generator)?;
     let report = load.run()?;
-    let (generator_us, mib) = (usage::cpu_us(&generator)? - generator_before, usage::resident_mib(pids)?);
+    let generator_us = usage::cpu_us(&generator)? - generator_before;
+    let mib = usage::resident_mib(pids)?;
     let cause = report.first_error.as_deref().unwrap_or("none was sent");
     let (p50, p99) = report.percentile(50).zip(report.percentile(99)).ok_or_else(|| format!("no request succeeded: {cause}"))?;
     if report.errors > 0 {

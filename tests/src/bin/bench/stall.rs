@@ -33,7 +33,8 @@ fn watch<T>(step: impl FnOnce() -> T) -> (T, Duration) {
     let (running, ended) = sync_channel::<()>(0);
     std::thread::scope(|scope| {
         let watcher = scope.spawn(move || {
-            let (mut longest, mut last) = (Duration::ZERO, Instant::now());
+            let mut longest = Duration::ZERO;
+            let mut last = Instant::now();
             loop {
                 let is_last = ended.recv_timeout(TICK) != Err(RecvTimeoutError::Timeout);
                 longest = longest.max(std::mem::replace(&mut last, Instant::now()).elapsed().saturating_sub(TICK));

@@ -55,7 +55,8 @@ pub(crate) fn markdown(rows: &[Row], seconds: u32, etcd_version: &str) -> String
         std::thread::available_parallelism().map_or(0, usize::from),
     );
     for row in rows {
-        let (etcd, ours) = (&row.etcd, &row.ours);
+        let etcd = &row.etcd;
+        let ours = &row.ours;
         text.push_str(&format!(
             "| {} | {} | {:.0} / {:.0} | **{:.2}** | {:.2} / {:.2} | {:.1} / {:.1} | {:.0} / {:.0} | {:.0} / {:.0} | {} / {} | {} / {} |\n",
             row.kind.name(),

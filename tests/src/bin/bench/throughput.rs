@@ -34,7 +34,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Vec<Goal>> {
     let etcd = etcd::Cluster::start(&arguments.etcd, directory.path())?;
     let peers: [&dyn Peer; 2] = [&etcd, &ours];
     crate::pause(IDLE);
-    let (etcd_idle, ours_idle) = (usage::resident_mib(&etcd.pids())?, usage::resident_mib(&ours.pids())?);
+    let etcd_idle = usage::resident_mib(&etcd.pids())?;
+    let ours_idle = usage::resident_mib(&ours.pids())?;
 
     let plain = arguments.connections.iter().map(|connections| (Kind::Create, *connections));
     let keyed = arguments.connections.iter().filter(|connections| MANY.contains(connections)).map(|many| (Kind::KeyedCreate, *many));
@@ -66,7 +67,8 @@ fn compare([etcd, ours]: &[&dyn Peer; 2], (kind, connections): (Kind, u32), seco
         eprintln!("bench: {}, {connections} in flight, {} …", kind.name(), peer.name());
         let call = if kind == Kind::Read { peer.read()? } else { peer.create(kind == Kind::KeyedCreate) };
         // A single client uses a follower on both sides, as most do behind a load balancer.
-        let (mut endpoints, pids) = (peer.endpoints(), peer.pids());
+        let mut endpoints = peer.endpoints();
+        let pids = peer.pids();
         endpoints.rotate_left(peer.leader()? + 1);
         measure::run(&measure::load(endpoints, call, connections, seconds), &pids, || measure::settle(&pids))
     };

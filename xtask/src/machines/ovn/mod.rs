@@ -36,7 +36,8 @@ pub(super) fn variables() -> Variables {
 
 /// Starts the daemons that do not run.
 pub(super) fn start() -> Result<()> {
-    let (directory, root) = (directory(), programs::root());
+    let directory = directory();
+    let root = programs::root();
     if !files::exists(&directory) {
         gateway::create()?;
         // For the sockets in `templates/test-cloud/octavia`, which must stay in these namespaces.

@@ -37,7 +37,8 @@ pub(crate) fn python_packages() -> String {
 
 pub(crate) fn install(venv: &str) -> Result<()> {
     install::debian(&["ethtool"])?;
-    let (root, packages) = (root(), python_packages());
+    let root = root();
+    let packages = python_packages();
     // With no package counted as installed, apt also fetches the release's C library.
     let arguments = ["install", "--download-only", "--no-install-recommends", "-oDir::State::status=/dev/null", "ovn-central", "ovn-host"];
     install::once(&root, RELEASE, || install::unpack(&root, RELEASE, &arguments))?;

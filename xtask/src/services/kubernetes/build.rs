@@ -68,7 +68,8 @@ pub(super) fn build(directory: &str, programs: &[&str]) -> Result<()> {
 }
 
 fn download(tree: &str) -> Result<()> {
-    let ((_directory, package), new) = (files::temporary()?, format!("{tree}.new"));
+    let (_directory, package) = files::temporary()?;
+    let new = format!("{tree}.new");
     let source = format!("deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {} bookworm main", install::debian_mirror()?);
     install::download(&package, &source, &["source", "--download-only", "kubernetes"])?;
     let archive = files::list(&package).into_iter().find(|path| path.ends_with(".orig.tar.gz")).context("apt downloaded no source")?;
@@ -82,7 +83,8 @@ fn download(tree: &str) -> Result<()> {
         files::copy(file, &format!("{new}/vendor/{REFLECT2}/"))?;
     }
     for (file, old, replacement) in CHANGES {
-        let (path, text) = (format!("{new}/{file}"), files::read(&format!("{new}/{file}"))?);
+        let path = format!("{new}/{file}");
+        let text = files::read(&format!("{new}/{file}"))?;
         ensure!(text.matches(old).count() == 1, "{file} does not have exactly one {old:?}");
         files::write(&path, text.replace(old, replacement))?;
     }

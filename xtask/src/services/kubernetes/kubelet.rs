@@ -21,7 +21,8 @@ pub(crate) fn import_images() -> Result<()> {
         docker::import(&root, PAUSE, &[r#"ENTRYPOINT ["/pause"]"#])?;
     }
     if !docker::has_image(SLEEPER) {
-        let (container, command) = (docker!("create {BUSYBOX}").read()?, r#"CMD ["sleep", "1000000"]"#);
+        let container = docker!("create {BUSYBOX}").read()?;
+        let command = r#"CMD ["sleep", "1000000"]"#;
         docker!("commit --change {command} {container} {SLEEPER}").quietly()?;
         docker!("rm {container}").quietly()?;
     }
@@ -55,7 +56,10 @@ impl Kubernetes {
     }
 
     pub(super) fn start_kubelet(&self) -> Result<()> {
-        let (run, programs, port, health) = (&self.run, &self.programs, self.offset(1012), self.offset(1013));
+        let run = &self.run;
+        let programs = &self.programs;
+        let port = self.offset(1012);
+        let health = self.offset(1013);
         let common = cmd!(
             "{programs}/kubelet --config={run}/kubelet.yaml --kubeconfig={run}/pki/kubelet.kubeconfig --hostname-override={REAL_NODE}
              --root-dir={run}/kubelet --cert-dir={run}/kubelet/pki"

@@ -119,7 +119,8 @@ impl Kubernetes {
     }
 
     fn get(&self, path: &str) -> Result<String> {
-        let (pki, port) = (format!("{}/pki", self.run), self.offset(0));
+        let pki = format!("{}/pki", self.run);
+        let port = self.offset(0);
         cmd!("curl -fsS --noproxy * --max-time 5 --cacert {pki}/ca.crt --cert {pki}/admin.crt --key {pki}/admin.key https://127.0.0.1:{port}{path}").read()
     }
 
@@ -129,7 +130,8 @@ impl Kubernetes {
     }
 
     fn start_store(&self) -> Result<()> {
-        let (run, [clients, peers]) = (&self.run, [1000, 1001].map(|offset| format!("http://127.0.0.1:{}", self.offset(offset))));
+        let run = &self.run;
+        let [clients, peers] = [1000, 1001].map(|offset| format!("http://127.0.0.1:{}", self.offset(offset)));
         let etcd = cmd!(
             "etcd --name store --data-dir {run}/store --unsafe-no-fsync --initial-cluster store={peers} --listen-client-urls {clients}
              --advertise-client-urls {clients} --listen-peer-urls {peers} --initial-advertise-peer-urls {peers}"
@@ -142,7 +144,9 @@ impl Kubernetes {
     /// Starts `api` or `node-NUMBER`, unless it runs.
     pub(crate) fn start_part(&self, part: &str) -> Result<()> {
         let (run, programs, pki) = (&self.run, &self.programs, format!("{}/pki", self.run));
-        let (port, store, kubelet) = (self.offset(0), self.offset(1000), self.offset(1012));
+        let port = self.offset(0);
+        let store = self.offset(1000);
+        let kubelet = self.offset(1012);
         match part.strip_prefix("node-") {
             Some("1") if !self.is_built() => self.start_kubelet(),
             // A hollow node's fakes share maps without locks. One that crashes is restarted, or its pods could never be deleted.
@@ -174,7 +178,8 @@ impl Kubernetes {
 
     /// A lost node is noticed after 20 s instead of 40.
     fn start_controllers(&self) -> Result<()> {
-        let (programs, pki) = (&self.programs, format!("{}/pki", self.run));
+        let programs = &self.programs;
+        let pki = format!("{}/pki", self.run);
         let component = |program: &str, name: &str, port: String| {
             // In 1.20 a second port would serve anybody.
             let closed = self.is_built().then_some("--port=0");

@@ -29,7 +29,8 @@ pub(crate) fn create(pki: &str, port: u16, hollow: u16) -> Result<()> {
     create_ca(&ca, "/CN=tests")?;
     cmd!("openssl genrsa -out {pki}/accounts.key 2048").quietly()?;
     cmd!("openssl rsa -in {pki}/accounts.key -pubout -out {pki}/accounts.pub").quietly()?;
-    let (client, local) = ("extendedKeyUsage=clientAuth", "subjectAltName=IP:127.0.0.1,DNS:localhost");
+    let client = "extendedKeyUsage=clientAuth";
+    let local = "subjectAltName=IP:127.0.0.1,DNS:localhost";
     let both = format!("{client},serverAuth\n{local}");
     let api = format!("extendedKeyUsage=serverAuth\n{local},IP:10.96.0.1,DNS:kubernetes,DNS:kubernetes.default,DNS:kubernetes.default.svc");
     let base64 = |stem: &str, extension: &str| cmd!("base64 -w0 {stem}.{extension}").read();

@@ -144,7 +144,8 @@ impl OpenStack {
     }
 
     fn configure(&self) -> Result<()> {
-        let (etc, venv) = (format!("{}/etc", self.run), cache(VENV));
+        let etc = format!("{}/etc", self.run);
+        let venv = cache(VENV);
         let state = [
             "neutron",
             "cinder",
@@ -191,7 +192,9 @@ impl OpenStack {
     }
 
     fn start_database(&self) -> Result<()> {
-        let (maria, run, schema) = (self.daemon("maria"), &self.run, cache(&format!("openstack/schema-1-{}.tar", self.first_port)));
+        let maria = self.daemon("maria");
+        let run = &self.run;
+        let schema = cache(&format!("openstack/schema-1-{}.tar", self.first_port));
         let start = || maria.start(self.command(MARIA)?)?.wait(60, || self.sql("select 1").map(drop));
         if !files::exists(&schema) {
             say!("creating the databases (a minute or two)");

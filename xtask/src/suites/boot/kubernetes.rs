@@ -30,7 +30,9 @@ fn furnish(Nodes { work, .. }: &Nodes, root: &str) -> Result<Vec<String>> {
 }
 
 fn check(nodes: &Nodes) -> Result<()> {
-    let (api, service, name) = (format!("https://{}:6443/api", nodes.address("master")), "10.254.0.80", &nodes.name);
+    let api = format!("https://{}:6443/api", nodes.address("master"));
+    let service = "10.254.0.80";
+    let name = &nodes.name;
     let get = |client, trusted, path: &str| nodes.curl(client, trusted).args([format!("{api}/v1/{path}")]).read();
     let post = |path: &str, body: Value| {
         nodes

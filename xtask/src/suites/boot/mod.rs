@@ -54,7 +54,8 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
 }
 
 fn boot(coe: &Coe) -> Result<()> {
-    let ((_directory, work), id) = (files::temporary()?, std::process::id());
+    let (_directory, work) = files::temporary()?;
+    let id = std::process::id();
     let nodes = Nodes { name: format!("jeroboam-boot-{id}"), range: format!("10.87.{}", id % 250), work };
     let Nodes { name, range, work } = &nodes;
     let _nodes = Cleanup::new(|| {
@@ -72,7 +73,8 @@ fn boot(coe: &Coe) -> Result<()> {
         pki::issue(&format!("{work}/{ca}"), &format!("{work}/{ca}-client"), "/O=system:masters/CN=client", "")?;
     }
     nodes.set_metadata(&json!({}))?;
-    let (listener, signals) = (TcpListener::bind(format!("{range}.1:0"))?, work.clone());
+    let listener = TcpListener::bind(format!("{range}.1:0"))?;
+    let signals = work.clone();
     let cloud = format!("http://{}", listener.local_addr()?);
     std::thread::spawn(move || listener.incoming().flatten().for_each(|stream| drop(receive(&stream, &signals))));
     let checked = ROLES.iter().try_for_each(|role| nodes.start(coe, role, &cloud, &options)).and_then(|()| nodes.await_signals("signal"));
@@ -115,7 +117,8 @@ impl Nodes {
 
     /// A system without programs, and with only its engine's units. Each service writes a file in /var/log.
     fn build_image(&self, coe: &Coe) -> Result<Vec<String>> {
-        let (root, work) = (format!("{}/root", self.work), &self.work);
+        let root = format!("{}/root", self.work);
+        let work = &self.work;
         let units = format!("{root}/etc/systemd/system");
         files::create_directories(
             &root,
@@ -147,7 +150,9 @@ impl Nodes {
 
     /// Starts a node, and runs its user data as cloud-init would.
     fn start(&self, coe: &Coe, role: &str, cloud: &str, options: &[String]) -> Result<()> {
-        let (Self { name, work, .. }, address, master) = (self, self.address(role), self.address("master"));
+        let Self { name, work, .. } = self;
+        let address = self.address(role);
+        let master = self.address("master");
         let own = format!("{}-{role}", coe.scripts.last().context("no script")?);
         let script = coe
             .scripts
@@ -155,7 +160,8 @@ impl Nodes {
             .chain([&own.as_str()])
             .map(|name| files::read(&format!("drivers/boot/src/{name}.sh")))
             .collect::<Result<String>>()?;
-        let (certificate, key) = (files::read(&format!("{work}/old.crt"))?, files::read(&format!("{work}/old.key"))?);
+        let certificate = files::read(&format!("{work}/old.crt"))?;
+        let key = files::read(&format!("{work}/old.key"))?;
         let values = [("api", coe.api_port), ("master", &master), ("role", role), ("address", &address), ("cloud", cloud)];
         let values = [&values[..], &[("certificate", certificate.trim()), ("key", key.trim())]].concat();
         files::write(&format!("{work}/{role}"), script + &files::template("boot-parameters.txt", &values)?)?;

@@ -40,7 +40,9 @@ pub(super) fn pages() -> Result<BTreeSet<String>> {
 pub(crate) fn build(output: &str) -> Result<()> {
     // mdBook empties the directory.
     ensure!(files::list(output).is_empty() || files::exists(&format!("{output}/print.html")), "{output} has other files than a manual");
-    let (mdbook, (_directory, work), pages) = (install::conda("mdbook", &["mdbook=0.5.2"])? + "/bin/mdbook", files::temporary()?, pages()?);
+    let mdbook = install::conda("mdbook", &["mdbook=0.5.2"])? + "/bin/mdbook";
+    let (_directory, work) = files::temporary()?;
+    let pages = pages()?;
     for page in &pages {
         let text = files::read(page)?;
         let linked = links(&text, "](", ')').map(|link| resolve(page, link).0).filter(|path| std::path::Path::new(path).is_file());

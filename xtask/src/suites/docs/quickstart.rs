@@ -41,7 +41,8 @@ set -euxo pipefail
 pub(super) fn check() -> Result<()> {
     cargo::build(&["jeroboam"])?;
     install::debian(&["jq", "redis-tools"])?;
-    let (_docker, (_directory, work)) = (docker::up()?, files::temporary()?);
+    let _docker = docker::up()?;
+    let (_directory, work) = files::temporary()?;
     let _leftovers = Cleanup::new(|| match files::read(&format!("{work}/cluster")) {
         Ok(cluster) if !cluster.is_empty() => docker::clear(&format!("jeroboam.cluster={cluster}")),
         _ => Ok(()),

@@ -47,7 +47,9 @@ fn debian_archive() -> Result<String> {
 
 impl Method for Deb {
     fn install(&self, dist: &str) -> Result<()> {
-        let (Self { name, work }, package, archive) = (self, newest(dist, ".deb")?, debian_archive()?);
+        let Self { name, work } = self;
+        let package = newest(dist, ".deb")?;
+        let archive = debian_archive()?;
         docker!("import {archive} {name}").quietly()?;
         // systemd needs its own cgroups and, for the unit's sandbox, mount namespaces.
         let init =

@@ -11,8 +11,9 @@ pub(super) struct Git {
 
 impl Method for Git {
     fn install(&self, _: &str) -> Result<()> {
-        let (url, head, root) =
-            (format!("file://{}", files::checkout("")), cmd!("git rev-parse HEAD").read()?, format!("{}/root", self.work));
+        let url = format!("file://{}", files::checkout(""));
+        let head = cmd!("git rev-parse HEAD").read()?;
+        let root = format!("{}/root", self.work);
         let install = cargo::as_user(&["install", "--locked", "--git", &url, "--rev", &head, "--root", &root, "jeroboam"])?;
         // Cargo compiles RocksDB again after each build that has linked the cached library.
         crate::install::debian(&["ccache"])?;
@@ -29,7 +30,8 @@ impl Method for Git {
     }
 
     fn jeroboam(&self, member: u64) -> Command {
-        let (work, member) = (&self.work, member.to_string());
+        let work = &self.work;
+        let member = member.to_string();
         cmd!("{work}/root/bin/jeroboam --data-dir {work}/data-{member}").directory(work)
     }
 

@@ -36,8 +36,10 @@ impl Method for Image {
     }
 
     fn jeroboam(&self, member: u64) -> Command {
-        let (work, image, container, user) =
-            (&self.work, self.image.get(), self.container(member), rustix::process::getuid().as_raw().to_string());
+        let work = &self.work;
+        let image = self.image.get();
+        let container = self.container(member);
+        let user = rustix::process::getuid().as_raw().to_string();
         if member == 0 {
             docker!("run --rm --network none --user {user} -v {work}/pki:{work}/pki {image...}")
         } else {
@@ -46,7 +48,9 @@ impl Method for Image {
     }
 
     fn start(&self, member: u64) -> Result<()> {
-        let (etc, container, image) = (format!("{}/{member}", self.work), self.container(member), self.image.get());
+        let etc = format!("{}/{member}", self.work);
+        let container = self.container(member);
+        let image = self.image.get();
         let group = cmd!("stat -c %g {SOCKET}").read()?;
         cmd!("chown -R 9511 {etc}").privileged().quietly()?;
         docker!(
@@ -65,7 +69,8 @@ impl Method for Image {
     }
 
     fn check(&self) -> Result<()> {
-        let (container, work) = (self.container(1), &self.work);
+        let container = self.container(1);
+        let work = &self.work;
         let pid = docker!("inspect -f '{{.State.Pid}}' {container}").read()?;
         expect("the member does not run as root", cmd!("stat -c %u /proc/{pid}").read()?, "9511")?;
         docker!("cp {container}:/var/lib/jeroboam-membership {work}/records").quietly()?;

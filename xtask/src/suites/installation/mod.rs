@@ -38,7 +38,8 @@ trait Method: Sync {
 
 /// `deb` and `image` take their file from `dist`; `git` installs the commit HEAD.
 pub(crate) fn test(method: &str, dist: &str) -> Result<()> {
-    let ((_directory, work), name) = (files::temporary()?, format!("jeroboam-install-{}", std::process::id()));
+    let (_directory, work) = files::temporary()?;
+    let name = format!("jeroboam-install-{}", std::process::id());
     let installation: Box<dyn Method> = match method {
         "deb" => Box::new(deb::Deb { name, work: work.clone() }),
         "image" => Box::new(image::Image { name, work: work.clone(), image: Default::default() }),
@@ -69,7 +70,8 @@ fn address(member: u64, offset: u64) -> String {
 }
 
 fn api(member: u64, method: &str, path: &str, body: Option<Value>) -> Result<Value> {
-    let (address, body) = (address(member, 0), body.into_iter().flat_map(|body| ["-d".to_owned(), body.to_string()]));
+    let address = address(member, 0);
+    let body = body.into_iter().flat_map(|body| ["-d".to_owned(), body.to_string()]);
     let response = cmd!(
         "curl -sS --noproxy * --fail-with-body --max-time 60 -X {method} -HX-Auth-Token:install -HContent-Type:application/json {body...}
          http://{address}/v1/{path}"
@@ -111,7 +113,9 @@ fn start_members(installation: &dyn Method, work: &str) -> Result<()> {
             1 => "bootstrap = true".to_owned(),
             _ => format!("token = {:?}", installation.jeroboam(1).args(["member", "add", "--quiet"]).read()?),
         };
-        let ((etc, socket), api, peer) = (installation.paths(member), address(member, 0), address(member, 1));
+        let (etc, socket) = installation.paths(member);
+        let api = address(member, 0);
+        let peer = address(member, 1);
         let values = [("api", api.as_str()), ("peer", &peer), ("etc", &etc), ("entry", &entry), ("socket", socket)];
         files::write(&format!("{work}/{member}/jeroboam.toml"), files::template("installed-member.toml", &values)?)?;
         files::write(

@@ -22,7 +22,8 @@ impl Client<'_> {
 
     /// Changes or deletes the existing resource `id`.
     pub(crate) async fn change(&self, kind: Kind, id: &str, action: &Action) -> Result<(), Error> {
-        let (session, collection) = (self.session, kind.collection());
+        let session = self.session;
+        let collection = kind.collection();
         match action {
             Action::Create(_) => Err(Error::Settings(format!("{id} exists already"))),
             Action::Delete => self.delete(kind, id).await,

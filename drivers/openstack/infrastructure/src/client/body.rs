@@ -30,7 +30,8 @@ fn without_nulls(mut json: Value) -> Value {
 impl Client<'_> {
     /// Returns the resource and the rest of the body; `None` if the spec or the inputs lack a part.
     pub(super) fn body(&self, spec: &Spec, entry: &Entry, inputs: &Inputs, user_data: &str) -> Option<(Value, Value)> {
-        let (mark, role) = (entry.mark(self.cluster), &entry.role);
+        let mark = entry.mark(self.cluster);
+        let role = &entry.role;
         let id = |role: &Role| inputs.get(role).map(|resource| resource.id.as_str());
         let node = role.node().and_then(|id| spec.nodes.get(id));
         let name = self.name(role);
@@ -56,7 +57,8 @@ impl Client<'_> {
             Role::Router => json!({"name": name, "description": mark, "external_gateway_info": {"network_id": spec.external_network}}),
             Role::ServerGroup(group) => json!({"name": mark, "policies": [spec.server_groups.get(group)?]}),
             Role::Balancer => {
-                let (balancer, subnet) = (spec.balancer.as_ref()?, inputs.get(&Role::Subnet)?);
+                let balancer = spec.balancer.as_ref()?;
+                let subnet = inputs.get(&Role::Subnet)?;
                 json!({
                     "name": name, "description": mark, "tags": [self.tag()], "vip_subnet_id": subnet.id, "provider": balancer.provider,
                     "listeners": [listener(balancer, &name, subnet.address.as_ref()?)], "vip_address": spec.balancer_address,
@@ -69,11 +71,13 @@ impl Client<'_> {
             }
             Role::Port(_) | Role::ExtraPort(..) => {
                 let mut port = port(spec, role, node?, inputs)?;
-                (port["name"], port["description"]) = (name.into(), mark.into());
+                port["name"] = name.into();
+                port["description"] = mark.into();
                 port
             }
             Role::BootVolume(_) | Role::DataVolume(_) => {
-                let (volume, image) = (spec.volume(role)?, matches!(role, Role::BootVolume(_)).then_some(&node?.image));
+                let volume = spec.volume(role)?;
+                let image = matches!(role, Role::BootVolume(_)).then_some(&node?.image);
                 json!({
                     "name": name, "metadata": metadata, "size": volume.size_gb, "volume_type": volume.volume_type,
                     "availability_zone": volume.zone, "imageRef": image,
@@ -88,7 +92,8 @@ impl Client<'_> {
                 let ports = [id(&Role::Port(node_id.clone()))?].into_iter().chain(extra.iter().filter_map(id));
                 server["networks"] = ports.map(|port| json!({"port": port})).collect();
                 server["user_data"] = STANDARD.encode(user_data).into();
-                (server["metadata"], server["tags"]) = (metadata, json!([self.tag()]));
+                server["metadata"] = metadata;
+                server["tags"] = json!([self.tag()]);
                 server
             }
         };
@@ -126,13 +131,16 @@ fn subnet(spec: &Spec, role: &Role) -> Option<Value> {
         (_, Some(Ipv6Subnet::Pool(pool))) => json!({"subnetpool_id": pool, "prefixlen": 64}),
         _ => return None,
     };
-    (subnet["ip_version"], subnet["ipv6_address_mode"], subnet["ipv6_ra_mode"]) = (6.into(), "slaac".into(), "slaac".into());
+    subnet["ip_version"] = 6.into();
+    subnet["ipv6_address_mode"] = "slaac".into();
+    subnet["ipv6_ra_mode"] = "slaac".into();
     Some(subnet)
 }
 
 fn port(spec: &Spec, role: &Role, node: &Node, inputs: &Inputs) -> Option<Value> {
     let own_group = inputs.get(&Role::SecurityGroup(node.tier)).map(|group| &group.id);
-    let (groups, vnic_type) = (Vec::from_iter(own_group.into_iter().chain(&node.security_groups)), node.bare_metal.then_some("baremetal"));
+    let groups = Vec::from_iter(own_group.into_iter().chain(&node.security_groups));
+    let vnic_type = node.bare_metal.then_some("baremetal");
     if let Role::ExtraPort(_, position) = role {
         let extra = node.extra_ports.get(*position)?;
         // Without the field, a filtered port gets the project's default group.

@@ -19,15 +19,16 @@ impl Client<'_> {
     /// Checks the resources that are next to be deleted.
     pub(super) async fn read_claims(&self, ledger: &Ledger, observation: &mut Observation) {
         let is_due = |entry: &&Entry| entry.is_leaving() && matches!(entry.role.kind(), Kind::FloatingIp | Kind::Port | Kind::Volume);
-        let (in_use, seen) = (ledger.in_use(), &*observation);
+        let in_use = ledger.in_use();
+        let seen = &*observation;
         let own = &BTreeSet::from_iter(ledger.entries().filter_map(|entry| entry.id.as_ref()));
         let due = ledger.entries().filter(is_due).filter(|entry| !in_use.contains(&entry.serial));
         let checks = due.filter_map(|entry| {
-            let (kind, resource) = (entry.role.kind(), seen.resource(entry)?);
+            let kind = entry.role.kind();
+            let resource = seen.resource(entry)?;
             let balancers = ledger.entries().filter(|other| other.role == Role::Balancer && other.id.is_some());
-            let (is_read, has_vip) = (seen.listings.contains_key(&Kind::Balancer), |other| {
-                seen.resource(other).is_some_and(|other| other.port == resource.port)
-            });
+            let is_read = seen.listings.contains_key(&Kind::Balancer);
+            let has_vip = |other| seen.resource(other).is_some_and(|other| other.port == resource.port);
             let is_on_balancer = entry.role == Role::BalancerAddress && balancers.into_iter().any(|other| !is_read || has_vip(other));
             (is_read || !is_on_balancer).then_some(async move {
                 (kind, resource.id.clone(), if is_on_balancer { Ok(None) } else { self.claim(kind, resource, own).await })

@@ -78,7 +78,8 @@ impl Client<'_> {
     }
 
     pub(super) async fn search(&self, kind: Kind, entries: &[&Entry]) -> Result<Vec<Value>, Error> {
-        let (collection, session) = (kind.collection(), self.session);
+        let collection = kind.collection();
+        let session = self.session;
         match kind {
             Kind::Server | Kind::Balancer => collection.list(session, &[("tags", &self.tag())]).await,
             Kind::Volume => collection.list(session, &[("metadata", &json!({CLUSTER_KEY: self.cluster}).to_string())]).await,

@@ -21,7 +21,8 @@ impl Client<'_> {
     pub(crate) async fn strays(&self, ledger: &Ledger, first_serial: u64) -> Result<Strays, Error> {
         let known: BTreeSet<String> =
             ledger.entries().flat_map(|entry| [entry.id.clone(), Some(entry.mark(self.cluster))]).flatten().collect();
-        let (mut strays, prefix) = (Strays::default(), format!("{} resource=", self.tag()));
+        let mut strays = Strays::default();
+        let prefix = format!("{} resource=", self.tag());
         let select = |kind: Kind, listed: &[Value]| {
             let resources =
                 listed.iter().filter(|json| json["provisioning_status"] != "DELETED").filter_map(|json| parse::resource(kind, json, ""));
@@ -31,7 +32,8 @@ impl Client<'_> {
                 Some(Stray { kind, serial, resource })
             }))
         };
-        let (tagged, mut ports) = ([Kind::Server, Kind::ServerGroup, Kind::Volume, Kind::Balancer], Vec::new());
+        let tagged = [Kind::Server, Kind::ServerGroup, Kind::Volume, Kind::Balancer];
+        let mut ports = Vec::new();
         for (kind, listed) in tagged.into_iter().zip(join_all(tagged.map(|kind| self.search(kind, &[]))).await) {
             match listed {
                 Ok(listed) => {

@@ -73,7 +73,8 @@ pub(crate) fn review(request: Retirement<'_>, ledger: &Ledger, observation: &Obs
         return Err(Objection::Final(format!("the server {} is locked; unlock it", locked.id)));
     }
     let successors = Vec::from_iter(leaving.iter().filter(|node| after.nodes.contains_key(node)));
-    let (is_serving, is_permanent) = (has_served && old.iter().any(is_up), successors.iter().any(|node| after.is_permanent(node)));
+    let is_serving = has_served && old.iter().any(is_up);
+    let is_permanent = successors.iter().any(|node| after.is_permanent(node));
     for role in successors.iter().flat_map(|node| Role::of_node(node)).flat_map(|role| after.prerequisites(&role)) {
         let is_needed = matches!(role, Role::Network | Role::Subnet | Role::Ipv6Subnet) || (is_permanent && role.kind() == Kind::Port);
         if read(ledger.live(&role), observation)?.is_none() && is_needed && is_serving {
@@ -177,8 +178,10 @@ pub(crate) fn balancer_objection<'a>(
 
 /// Fails if the successors would not fit even without their predecessors.
 fn check_quota(request: Retirement<'_>, ledger: &Ledger, observation: &Observation, stops_api: bool) -> Result<Option<Overlap>, Objection> {
-    let (Retirement { before, after, leaving, .. }, quotas) = (request, &observation.quotas);
-    let (mut needed, mut freed) = (BTreeMap::<Quota, u64>::new(), BTreeMap::<Quota, u64>::new());
+    let Retirement { before, after, leaving, .. } = request;
+    let quotas = &observation.quotas;
+    let mut needed = BTreeMap::<Quota, u64>::new();
+    let mut freed = BTreeMap::<Quota, u64>::new();
     for (node, role) in leaving.iter().flat_map(|node| Role::of_node(node).map(|role| (node, role))) {
         let exists = ledger.in_service(&role).is_some_and(|entry| observation.resource(entry).is_some());
         let is_kept = exists && after.is_permanent(node) && !matches!(role, Role::Server(_) | Role::BootVolume(_));

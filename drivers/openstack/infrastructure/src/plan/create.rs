@@ -105,7 +105,8 @@ impl Planner<'_> {
     }
 
     fn intend(&mut self, spec: &Spec, role: Role) -> Result<(), InvalidChange> {
-        let (mut inputs, mut uses) = (BTreeMap::new(), Vec::new());
+        let mut inputs = BTreeMap::new();
+        let mut uses = Vec::new();
         for prerequisite in spec.prerequisites(&role) {
             let Some((serial, resource)) = self.usable(&prerequisite) else { return Ok(()) };
             if prerequisite == Role::Router && !self.is_routed() {

@@ -20,7 +20,8 @@ impl Planner<'_> {
                 self.change(Change::Forget(entry.serial))?;
             }
         }
-        let (condemned, in_use) = (Vec::from_iter(self.ledger.entries().filter(|entry| entry.is_leaving()).cloned()), self.ledger.in_use());
+        let condemned = Vec::from_iter(self.ledger.entries().filter(|entry| entry.is_leaving()).cloned());
+        let in_use = self.ledger.in_use();
         let has_router = condemned.iter().any(|entry| entry.role.kind() == Kind::Router);
         let subnets: Vec<_> =
             condemned.iter().filter(|entry| entry.role.kind() == Kind::Subnet).filter_map(|entry| entry.id.as_ref()).collect();

@@ -72,7 +72,8 @@ impl Planner<'_> {
     }
 
     fn repair_members(&mut self, spec: &Spec, retries: bool) -> Option<()> {
-        let (port, (serial, balancer)) = (spec.balancer.as_ref()?.port, self.usable(&Role::Balancer)?);
+        let port = spec.balancer.as_ref()?.port;
+        let (serial, balancer) = self.usable(&Role::Balancer)?;
         let Parts::Pool { id, members: observed } = &balancer.parts else {
             self.problem(&Role::Balancer, format!("{} has lost its pool", balancer.id));
             return None;
@@ -97,7 +98,8 @@ impl Planner<'_> {
     }
 
     fn repair_address(&mut self, role: &Role, target: &Role) -> Option<()> {
-        let ((serial, address), port) = (self.usable(role)?, self.usable(target)?.1.port.as_ref()?);
+        let (serial, address) = self.usable(role)?;
+        let port = self.usable(target)?.1.port.as_ref()?;
         match &address.port {
             None => drop(self.act(role, serial, Action::Associate(port.clone()))),
             // Taking it back would cut off the user's own server.

@@ -111,7 +111,10 @@ impl<'a> Planner<'a> {
             message: error.clone(),
         });
         let own = ledger.entries().filter_map(|entry| Some(Problem::of(&entry.role, observation.error(entry)?.clone())));
-        let (problems, changes, actions, pending) = (general.chain(own).collect(), Vec::new(), BTreeMap::new(), BTreeSet::new());
+        let problems = general.chain(own).collect();
+        let changes = Vec::new();
+        let actions = BTreeMap::new();
+        let pending = BTreeSet::new();
         Self {
             spec,
             ledger: ledger.clone(),

@@ -41,7 +41,8 @@ impl Planner<'_> {
         for Entry { serial, .. } in self.entries(&[State::Intended, State::Abandoned]) {
             // Giving up a server may have abandoned this intent meanwhile.
             let Some(entry) = self.ledger.entry(serial).cloned() else { continue };
-            let (kind, age_ms) = (entry.role.kind(), self.age_ms(entry.intended_ms));
+            let kind = entry.role.kind();
+            let age_ms = self.age_ms(entry.intended_ms);
             let is_missing = listings.contains_key(&kind);
             match (by_mark.get(&(kind, entry.mark(cluster))), entry.state) {
                 (Some(id), _) => self.change(Change::Record(entry.serial, (*id).clone()))?,

@@ -37,7 +37,9 @@ fn worker(index: u64) -> Role {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_with_volumes_is_built_at_once_left_alone_and_deleted() {
-    let (world, mut spec, began) = (World::new(), spec(2), Instant::now());
+    let world = World::new();
+    let mut spec = spec(2);
+    let began = Instant::now();
     add_node(&mut spec, "master", 0).data_volume = volume();
     add_node(&mut spec, "worker", 1).boot_volume = volume();
     assert_eq!(stages(&world.run_for(Some(&spec), 10).await), [Stage::Preparing, Stage::Building, Stage::Preparing]);
@@ -54,7 +56,9 @@ async fn a_cluster_with_volumes_is_built_at_once_left_alone_and_deleted() {
 #[tokio::test(start_paused = true)]
 async fn workers_and_rules_are_requested_one_pass_after_the_master_even_if_that_fails() {
     for fate in [Fate::Normal, Fate::Rejected(400), Fate::Unreachable, Fate::ResponseLost] {
-        let (world, mut spec, requests) = (World::new(), spec(2), Arc::new(Mutex::new(BTreeSet::new())));
+        let world = World::new();
+        let mut spec = spec(2);
+        let requests = Arc::new(Mutex::new(BTreeSet::new()));
         spec.balancer = None;
         // This group's name sorts before the masters'.
         add_node(&mut spec, "gpu", 0);
@@ -78,7 +82,8 @@ async fn workers_and_rules_are_requested_one_pass_after_the_master_even_if_that_
 
 #[tokio::test(start_paused = true)]
 async fn only_nova_is_read_while_only_servers_build_and_the_quota_is_read_once() {
-    let (world, mut spec) = (World::new(), spec(2));
+    let world = World::new();
+    let mut spec = spec(2);
     spec.balancer = None;
     let lines = Arc::new(Mutex::new(Vec::new()));
     let seen = Arc::clone(&lines);
@@ -98,7 +103,8 @@ async fn only_nova_is_read_while_only_servers_build_and_the_quota_is_read_once()
 async fn drift_during_a_build_is_repaired_before_the_cluster_is_settled_or_within_half_a_minute() {
     let has_rule = |world: &World| world.resource("security_groups", &Role::SecurityGroup(Tier::Masters)).to_string().contains(":2379");
     for is_stuck in [false, true] {
-        let (world, spec) = (World::new(), spec(1));
+        let world = World::new();
+        let spec = spec(1);
         world.run_for(Some(&spec), 6).await;
         world.cloud(|cloud| cloud.retain_rules(|rule| rule["port_range_min"] != 2379));
         assert!(!has_rule(&world));
@@ -114,7 +120,8 @@ async fn drift_during_a_build_is_repaired_before_the_cluster_is_settled_or_withi
 
 #[tokio::test(start_paused = true)]
 async fn a_prerequisite_that_is_deleted_while_it_is_cached_is_created_again() {
-    let (world, mut spec) = (World::new(), spec(0));
+    let world = World::new();
+    let mut spec = spec(0);
     world.run_for(Some(&spec), 6).await;
     world.remove("security_groups", &world.id(&Role::SecurityGroup(Tier::Workers)));
     add_node(&mut spec, "worker", 0);
@@ -123,7 +130,8 @@ async fn a_prerequisite_that_is_deleted_while_it_is_cached_is_created_again() {
 
 #[tokio::test(start_paused = true)]
 async fn every_kind_of_resource_is_adopted_after_a_lost_response() {
-    let (world, mut spec) = (World::new(), spec(1));
+    let world = World::new();
+    let mut spec = spec(1);
     add_node(&mut spec, "worker", 0).boot_volume = volume();
     world.script(|request, _| if request.changes() { Fate::ResponseLost } else { Fate::Normal });
     world.converge(Some(&spec)).await;
@@ -135,7 +143,8 @@ async fn every_kind_of_resource_is_adopted_after_a_lost_response() {
 #[tokio::test(start_paused = true)]
 async fn a_late_resource_is_deleted_and_its_successor_stays() {
     for request in ["POST /compute/v2.1/servers ", "POST /network/v2.0/ports", "POST /load-balancer", "POST /network/v2.0/routers"] {
-        let (world, spec) = (World::new(), spec(1));
+        let world = World::new();
+        let spec = spec(1);
         world.inject(request, 1, Fate::Late(Duration::from_secs(300)));
         let report = world.converge(Some(&spec)).await;
         sleep(Duration::from_secs(300)).await;
@@ -159,7 +168,8 @@ async fn a_deletion_waits_for_a_late_call_and_a_tombstone_catches_a_later_one() 
 
 #[tokio::test(start_paused = true)]
 async fn a_failing_server_is_retried_alone_three_times_and_leaves_nothing() {
-    let (world, spec) = (World::new(), spec(2));
+    let world = World::new();
+    let spec = spec(2);
     world.inject(r#""name":"worker-1""#, u32::MAX, Fate::BuildFails);
     let report = world.settle(Some(&spec)).await;
     assert_eq!(problems(&report), ["server of worker-1: No valid host was found. There are not enough hosts available. (3 attempts)"]);
@@ -172,14 +182,16 @@ async fn a_failing_server_is_retried_alone_three_times_and_leaves_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_server_that_stays_in_its_build_is_named_after_five_minutes_and_replaced_after_sixty() {
-    let (world, spec) = (World::new(), spec(0));
+    let world = World::new();
+    let spec = spec(0);
     world.run_for(Some(&spec), 6).await;
     let role = Role::Server(id("master", 0));
     let first = world.id(&role);
     sleep(BUILD).await;
     world.cloud(|cloud| {
         let server = cloud.resources.find_mut("servers", &first).unwrap();
-        (server["status"], server["OS-EXT-STS:task_state"]) = (json!("BUILD"), json!("networking"));
+        server["status"] = json!("BUILD");
+        server["OS-EXT-STS:task_state"] = json!("networking");
     });
     assert_eq!(problems(&world.run_for(Some(&spec), 240).await), [""; 0]);
     let named = ["server of master-0: its status is still BUILD (networking) after more than 5 minutes"];
@@ -193,7 +205,8 @@ async fn a_server_that_stays_in_its_build_is_named_after_five_minutes_and_replac
 
 #[tokio::test(start_paused = true)]
 async fn a_load_balancer_that_fails_to_build_is_replaced_before_its_address_is_shown() {
-    let (world, spec) = (World::new(), spec(0));
+    let world = World::new();
+    let spec = spec(0);
     world.inject("POST /load-balancer", 1, Fate::BuildFails);
     assert_eq!(world.run_for(Some(&spec), 30).await.balancer.fixed, None);
     world.converge(Some(&spec)).await;
@@ -201,7 +214,8 @@ async fn a_load_balancer_that_fails_to_build_is_replaced_before_its_address_is_s
 
 #[tokio::test(start_paused = true)]
 async fn an_outage_of_one_service_stops_no_other_and_uses_up_no_attempts() {
-    let (world, spec) = (World::new(), spec(1));
+    let world = World::new();
+    let spec = spec(1);
     world.inject("/load-balancer", u32::MAX, Fate::Unreachable);
     let report = world.run_for(Some(&spec), 300).await;
     assert_eq!((stages(&report), report.is_settled()), (vec![Stage::Running; 2], false));
@@ -266,7 +280,8 @@ async fn a_group_that_exceeds_the_quota_holds_up_no_other() {
 
 #[tokio::test(start_paused = true)]
 async fn the_successor_of_a_failed_server_waits_for_its_quota() {
-    let (world, mut spec) = (World::new(), spec(0));
+    let world = World::new();
+    let mut spec = spec(0);
     spec.balancer = None;
     world.cloud(|cloud| cloud.quotas.insert("servers", 1));
     world.inject("POST /compute/v2.1/servers ", 1, Fate::BuildFails);
@@ -278,8 +293,10 @@ async fn the_successor_of_a_failed_server_waits_for_its_quota() {
 async fn drift_is_repaired_and_the_users_rules_stay() {
     let mut spec = spec(1);
     let world = created(&spec).await;
-    let (group, address) = (Role::SecurityGroup(Tier::Masters), world.id(&Role::Address(id("master", 0))));
-    let (group_id, own_rule) = (world.id(&group), json!({"id": "mine", "direction": "ingress", "protocol": "tcp", "port_range_min": 80}));
+    let group = Role::SecurityGroup(Tier::Masters);
+    let address = world.id(&Role::Address(id("master", 0)));
+    let group_id = world.id(&group);
+    let own_rule = json!({"id": "mine", "direction": "ingress", "protocol": "tcp", "port_range_min": 80});
     world.remove("floatingips", &world.id(&Role::Address(id("worker", 0))));
     world.remove("server_groups", &world.id(&Role::ServerGroup("master".to_owned())));
     // A member in the cluster's subnet whose address no port has is a former master's.
@@ -303,7 +320,8 @@ async fn drift_is_repaired_and_the_users_rules_stay() {
 async fn servers_and_addresses_that_have_served_are_reported_and_not_replaced() {
     let spec = spec(3);
     let world = created(&spec).await;
-    let (ids, address) = ([0, 1, 2].map(|index| world.id(&worker(index))), world.id(&Role::BalancerAddress));
+    let ids = [0, 1, 2].map(|index| world.id(&worker(index)));
+    let address = world.id(&Role::BalancerAddress);
     world.remove("servers", &ids[0]);
     world.remove("floatingips", &address);
     world.cloud(|cloud| cloud.resources.find_mut("servers", &ids[1]).unwrap()["status"] = json!("ERROR"));
@@ -332,7 +350,9 @@ async fn recorded_ids_count_and_names_tags_and_marks_do_not() {
     for kind in ["networks", "ports", "servers", "volumes", "loadbalancers"] {
         world.cloud(|cloud| {
             for resource in cloud.resources.all(kind).iter_mut().filter(|resource| ids.iter().any(|id| resource["id"] == *id)) {
-                (resource["tags"], resource["metadata"], resource["description"]) = (json!([]), json!({}), json!("edited"));
+                resource["tags"] = json!([]);
+                resource["metadata"] = json!({});
+                resource["description"] = json!("edited");
             }
         });
     }
@@ -343,7 +363,8 @@ async fn recorded_ids_count_and_names_tags_and_marks_do_not() {
 
 #[tokio::test(start_paused = true)]
 async fn a_server_that_is_given_the_mark_of_an_abandoned_attempt_stays() {
-    let (world, spec) = (World::new(), spec(0));
+    let world = World::new();
+    let spec = spec(0);
     world.inject("POST /compute/v2.1/servers ", 1, Fate::Rejected(500));
     let report = world.converge(Some(&spec)).await;
     let mark = world.owner.ledger().entries().find(|entry| entry.state == State::Abandoned).unwrap().mark(CLUSTER);
@@ -364,7 +385,9 @@ async fn a_foreign_port_that_blocks_the_deletion_is_named_and_kept() {
 /// The least time is Neutron's: a port and a floating IP for each node at the permitted rate. The servers can be built meanwhile.
 #[tokio::test(start_paused = true)]
 async fn five_hundred_nodes_take_little_more_than_the_rate_limit_allows() {
-    let (world, spec, began) = (World::new(), spec(499), Instant::now());
+    let world = World::new();
+    let spec = spec(499);
+    let began = Instant::now();
     world.cloud(|cloud| cloud.resources.page_size = Some(1000));
     world.converge(Some(&spec)).await;
     let ratio = began.elapsed().as_secs_f64() / (1000.0 / f64::from(PER_SECOND));

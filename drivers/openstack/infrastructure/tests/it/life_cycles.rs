@@ -41,14 +41,16 @@ async fn struggle(world: &mut World, spec: Option<&Spec>, random: &mut RandomSou
     disturb(world, random.fork(&random.clone().key()));
     for _ in 0..random.between(1, 6) {
         if random.percent(25) {
-            let (kind, limit) = (*random.pick(&["servers", "ports", "floatingips", "security_groups"]).unwrap(), random.between(0, 6));
+            let kind = *random.pick(&["servers", "ports", "floatingips", "security_groups"]).unwrap();
+            let limit = random.between(0, 6);
             world.cloud(|cloud| cloud.quotas = [(kind, limit)].into());
         }
         if random.percent(20) {
             world.plant_copies();
         }
         world.owner.log.lock().unwrap().loses_response = random.percent(30);
-        let (owner, spec) = (world.clone(), spec.cloned());
+        let owner = world.clone();
+        let spec = spec.cloned();
         let mut work = tokio::spawn(async move {
             loop {
                 match owner.pass(spec.as_ref()).await {
@@ -63,7 +65,8 @@ async fn struggle(world: &mut World, spec: Option<&Spec>, random: &mut RandomSou
         world.fail_over();
         if ended.is_err() {
             // The successor starts while a deposed owner still makes the calls of its last pass.
-            let (lingers, abort) = (Duration::from_secs(if random.percent(50) { 0 } else { 45 }), work.abort_handle());
+            let lingers = Duration::from_secs(if random.percent(50) { 0 } else { 45 });
+            let abort = work.abort_handle();
             tokio::spawn(async move {
                 sleep(lingers).await;
                 abort.abort();
@@ -83,7 +86,9 @@ async fn recover(world: &World, spec: Option<&Spec>) {
 }
 
 async fn life_cycle(seed: u64) {
-    let (mut random, mut world, mut spec) = (RandomSource::seeded(seed), World::new(), spec(0));
+    let mut random = RandomSource::seeded(seed);
+    let mut world = World::new();
+    let mut spec = spec(0);
     if random.percent(30) {
         spec.network = world.existing_network();
     } else if seed.is_multiple_of(2) {

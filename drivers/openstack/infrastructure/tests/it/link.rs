@@ -124,14 +124,17 @@ impl Transport for Link {
     async fn send(&self, service: &str, request: Request<Bytes>) -> Result<HttpResponse, Error> {
         let (mut head, bytes) = request.into_parts();
         head.headers.insert("host", "cloud.test".parse().unwrap());
-        let (request, body) = (CloudRequest::read(&head, &bytes).unwrap(), serde_json::from_slice(&bytes).unwrap_or_default());
+        let request = CloudRequest::read(&head, &bytes).unwrap();
+        let body = serde_json::from_slice(&bytes).unwrap_or_default();
         self.check(&head.method, head.uri.path(), &body);
         let fate = {
             let mut shared = self.shared.lock().unwrap();
             *shared.counts.entry(service.to_owned()).or_default() += 1;
             (shared.script)(&request, &body)
         };
-        let (link, service, reason) = (self.clone(), service.to_owned(), "injected".to_owned());
+        let link = self.clone();
+        let service = service.to_owned();
+        let reason = "injected".to_owned();
         let error = |status: u16| {
             let headers = HeaderMap::from_iter((status == 429).then(|| ("retry-after".parse().unwrap(), 3.into())));
             Ok(HttpResponse { status: status.try_into().unwrap(), headers, body: "injected".into() })

@@ -9,16 +9,18 @@ use tokio::time::{Instant, sleep};
 use crate::sample::{CLUSTER, Member, add_node, id, spec, volume};
 
 fn session() -> Option<Session> {
-    let (url, password) = (std::env::var("JEROBOAM_TEST_OPENSTACK").ok()?, std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").ok()?);
+    let url = std::env::var("JEROBOAM_TEST_OPENSTACK").ok()?;
+    let password = std::env::var("JEROBOAM_TEST_OPENSTACK_PASSWORD").ok()?;
     let domain = || DomainRef::Name("Default".to_owned());
-    let (user, scope) =
-        (User::Name { name: "other".to_owned(), domain: domain() }, Scope::ProjectNamed { name: "other".to_owned(), domain: domain() });
+    let user = User::Name { name: "other".to_owned(), domain: domain() };
+    let scope = Scope::ProjectNamed { name: "other".to_owned(), domain: domain() };
     let transport = HttpTransport::new(Limits { whole: Duration::from_secs(60), ..Limits::default() }, None).unwrap();
     Some(Session::new(&url, Credentials::Password { user, password: Secret::new(&password), scope }, Arc::new(transport)))
 }
 
 async fn settle(session: &Session, owner: &Member, spec: Option<&Spec>) -> Report {
-    let (end, mut cache) = (Instant::now() + Duration::from_secs(300), Cache::default());
+    let end = Instant::now() + Duration::from_secs(300);
+    let mut cache = Cache::default();
     loop {
         let report = Reconciler::new(session, CLUSTER).pass(owner, spec, &owner.ledger(), &mut cache).await.unwrap();
         assert!(Instant::now() < end, "not settled: {report:#?}");
@@ -45,7 +47,9 @@ async fn a_cluster_is_created_found_by_its_marks_repaired_resized_and_deleted() 
     let Some(session) = session() else {
         return println!("SKIPPED: no cloud (JEROBOAM_TEST_OPENSTACK); `cargo xtask openstack up` starts one");
     };
-    let (owner, mut spec, flavor) = (Member::first(), spec(2), nova::flavor(&session, "m1.small").await.unwrap().unwrap().id);
+    let owner = Member::first();
+    let mut spec = spec(2);
+    let flavor = nova::flavor(&session, "m1.small").await.unwrap().unwrap().id;
     let image = glance::images(&session, "atomic").await.unwrap().remove(0).id;
     spec.external_network = neutron::external_networks(&session, "public").await.unwrap().remove(0).id;
     if let Err(error @ openstack_client::Error::NoEndpoint { .. }) = Collection::BALANCERS.list(&session, &[]).await {

@@ -33,7 +33,8 @@ pub(crate) struct World {
 
 fn session(link: &Link) -> Arc<Session> {
     let rate = Rate { per_second: PER_SECOND.try_into().unwrap(), concurrent: 10.try_into().unwrap(), max_wait: Duration::from_secs(10) };
-    let (user, scope) = (User::Id("demo".to_owned()), Scope::Project("demo".to_owned()));
+    let user = User::Id("demo".to_owned());
+    let scope = Scope::Project("demo".to_owned());
     let credentials = Credentials::Password { user, password: Secret::new(PASSWORD), scope };
     Arc::new(Session::new("http://cloud.test/identity/v3", credentials, Arc::new(Throttle::new(Arc::new(link.clone()), rate))))
 }
@@ -47,7 +48,9 @@ impl World {
 
     /// Another member takes over. Clones of this world remain the former owner.
     pub(crate) fn fail_over(&mut self) {
-        (self.owner, self.session, self.cache) = (self.owner.successor(), session(&self.link), Arc::default());
+        self.owner = self.owner.successor();
+        self.session = session(&self.link);
+        self.cache = Arc::default();
     }
 
     pub(crate) fn cloud<T>(&self, access: impl FnOnce(&mut Cloud) -> T) -> T {
@@ -181,23 +184,28 @@ impl World {
 
 /// In the order of [`KINDS`].
 fn expected_counts(spec: &Spec) -> [usize; 10] {
-    let (own, nodes) = (usize::from(matches!(spec.network, Network::Own { .. })), || spec.nodes.values());
+    let own = usize::from(matches!(spec.network, Network::Own { .. }));
+    let nodes = || spec.nodes.values();
     let balancers = usize::from(spec.balancer.is_some());
     let volumes = nodes().flat_map(|node| [&node.boot_volume, &node.data_volume]).flatten().count();
     let addresses = nodes().filter(|node| node.floating_ip).count() + spec.balancer.iter().filter(|balancer| balancer.floating_ip).count();
-    let (subnets, in_octavia) =
-        (own + spec.ipv6_subnet.iter().len(), spec.balancer.iter().filter(|balancer| !balancer.is_virtual_ip).count());
+    let subnets = own + spec.ipv6_subnet.iter().len();
+    let in_octavia = spec.balancer.iter().filter(|balancer| !balancer.is_virtual_ip).count();
     [own, subnets, own, 2, spec.server_groups.len(), in_octavia, subnets + balancers + nodes().len(), volumes, nodes().len(), addresses]
 }
 
 fn check_wiring<'a>(spec: &Spec, report: &Report, of: impl Fn(&'static str) -> Vec<&'a Value>) {
-    let (servers, ports, addresses, groups) = (of("servers"), of("ports"), of("floatingips"), of("security_groups"));
+    let servers = of("servers");
+    let ports = of("ports");
+    let addresses = of("floatingips");
+    let groups = of("security_groups");
     let floating = |port: &Value| addresses.iter().find(|found| found["port_id"] == *port).map(|found| &found["floating_ip_address"]);
     let mut masters = Vec::new();
     for (id, node) in &spec.nodes {
         let server = servers.iter().find(|server| server["name"] == node.name).unwrap();
         let port = ports.iter().find(|port| port["device_id"] == server["id"]).unwrap();
-        let (shown, address) = (&report.nodes[id], &port["fixed_ips"][0]["ip_address"]);
+        let shown = &report.nodes[id];
+        let address = &port["fixed_ips"][0]["ip_address"];
         assert_eq!(
             json!([server["status"], server["id"], address, floating(&port["id"]), floating(&port["id"]).is_some()]),
             json!(["ACTIVE", shown.server, shown.addresses.fixed, shown.addresses.floating, node.floating_ip]),

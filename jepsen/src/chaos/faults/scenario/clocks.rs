@@ -34,7 +34,8 @@ pub(super) async fn old_backup(run: &mut FaultRun) -> Result<(), Error> {
     let joiner = disaster::restore(run, &[TWO_DAYS; 3]).await?;
     // Keeps the operation open.
     run.backend.play(Script { hang: (100, Duration::from_secs(60)), ..Script::default() });
-    let (cluster, key) = (create_cluster(run).await?, KeyProbe::create(run).await?);
+    let cluster = create_cluster(run).await?;
+    let key = KeyProbe::create(run).await?;
     run.transfer_leadership(&joiner).await?;
     sleep(EXPIRY_CHECKS).await;
     key.check(run, "a restore and a change of leader").await?;
@@ -52,11 +53,13 @@ pub(super) async fn downtime(run: &mut FaultRun) -> Result<(), Error> {
     let kill = run.begin(FaultSpec::Kill, &members).await?;
     run.begin(FaultSpec::ClockJump(DOWNTIME_SECONDS), &members).await?;
     run.end(kill).await?;
-    let (cluster, leader) = (create_cluster(run).await?, run.leader().await?);
+    let cluster = create_cluster(run).await?;
+    let leader = run.leader().await?;
     let leader = run.endpoint(&leader)?;
     let shown = leader.ask(&Request::get(format!("/v1/clusters/{cluster}")).newest(), REQUEST).await?.body;
     let operations = leader.ask(&Request::get(format!("/v1/jeroboam/operations?cluster={cluster}")), REQUEST).await?.body;
-    let (created, accepted) = (text(&shown, "created_at"), text(&operations["operations"][0], "accepted_at"));
+    let created = text(&shown, "created_at");
+    let accepted = text(&operations["operations"][0], "accepted_at");
     let apart = second_of_day(created).zip(second_of_day(accepted)).map(|(one, other)| (one - other).abs());
     if apart.is_none_or(|apart| apart.min(DAY_SECONDS - apart) > TOLERANCE_SECONDS) {
         run.summary.finding(format!("a cluster has created_at {created:?}, but its operation has accepted_at {accepted:?}"));
@@ -90,7 +93,8 @@ pub(super) async fn discovery(run: &mut FaultRun, stop: FaultSpec) -> Result<(),
     run.end(stop).await?;
     sleep(WRONG_CLOCK).await;
     run.end(clock).await?;
-    let (endpoint, corrected) = (run.endpoint(&victim)?, Instant::now());
+    let endpoint = run.endpoint(&victim)?;
+    let corrected = Instant::now();
     if !Wait::every_ms(100, JOINED_WITHIN).holds(async || Ok(admin::is_ready(&endpoint).await)).await? {
         run.summary.finding(format!("{victim} is not ready {} s after its clock was corrected", JOINED_WITHIN.as_secs()));
         return Ok(());

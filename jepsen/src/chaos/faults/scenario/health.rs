@@ -65,7 +65,8 @@ pub(super) async fn minority(run: &mut FaultRun, scenario: Scenario) -> Result<(
 
 /// Checks a member that has just lost its quorum. Returns the last time it was ready, and the latencies of a write and a read.
 async fn expect_unavailable(run: &mut FaultRun, member: &str, role: &str) -> Result<[Duration; 3], Error> {
-    let (endpoint, started) = (run.endpoint(member)?, Instant::now());
+    let endpoint = run.endpoint(member)?;
+    let started = Instant::now();
     let readiness = async {
         let mut last_ready = Duration::ZERO;
         while started.elapsed() < OBSERVATION {
@@ -79,7 +80,8 @@ async fn expect_unavailable(run: &mut FaultRun, member: &str, role: &str) -> Res
     };
     let requests = async {
         sleep(UNREADY_WITHIN).await;
-        let (name, limit) = (format!("minority-{role}"), OBSERVATION - UNREADY_WITHIN);
+        let name = format!("minority-{role}");
+        let limit = OBSERVATION - UNREADY_WITHIN;
         let read = async {
             let sent = Instant::now();
             (endpoint.send(&Request::get("/v1/baymodels?limit=1"), limit).await, sent.elapsed())
@@ -121,7 +123,8 @@ pub(super) async fn balancer(run: &mut FaultRun) -> Result<(), Error> {
 
         let failures: Vec<&String> = outcomes.iter().filter_map(|outcome| outcome.failure.as_ref()).collect();
         let slowest = |from| outcomes.iter().filter(|one| one.sent >= from).map(|one| one.latency).max().unwrap_or_default();
-        let (overall, rerouted) = (slowest(Duration::ZERO).as_millis(), slowest(REROUTED_WITHIN));
+        let overall = slowest(Duration::ZERO).as_millis();
+        let rerouted = slowest(REROUTED_WITHIN);
         if let Some(first) = failures.first() {
             run.summary.finding(format!("with the {role} isolated, {} creates through HAProxy failed: {first}", failures.len()));
         }
@@ -151,9 +154,13 @@ struct BalancedCreate {
 }
 
 async fn send_bursts(run: &FaultRun, front: &Endpoint, prefix: &str) -> Vec<BalancedCreate> {
-    let (started, mut bursts) = (Instant::now(), JoinSet::new());
+    let started = Instant::now();
+    let mut bursts = JoinSet::new();
     for burst in 0..BURSTS {
-        let (recorder, front, prefix, sent) = (Arc::clone(&run.harness.recorder), front.clone(), prefix.to_owned(), started.elapsed());
+        let recorder = Arc::clone(&run.harness.recorder);
+        let front = front.clone();
+        let prefix = prefix.to_owned();
+        let sent = started.elapsed();
         bursts.spawn(async move {
             let names: Vec<String> = (0..BURST).map(|number| format!("{prefix}-{burst}-{number}")).collect();
             let attempts = join_all(names.iter().map(|name| create_once(&recorder, &front, name, CLIENT_PATIENCE))).await;

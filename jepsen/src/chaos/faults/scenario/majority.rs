@@ -82,7 +82,8 @@ pub(super) async fn revert_without_witness(run: &mut FaultRun, by_snapshot: bool
 }
 
 async fn await_purge(run: &mut FaultRun, members: [&String; 2], witness: &str) -> Result<(), Error> {
-    let (applied, started) = (admin::status(&run.endpoint(witness)?).await?.applied, Instant::now());
+    let applied = admin::status(&run.endpoint(witness)?).await?.applied;
+    let started = Instant::now();
     let mut purged = 0;
     while purged <= applied && started.elapsed() < ALARM_WITHIN {
         sleep(POLL).await;
@@ -102,7 +103,8 @@ pub(super) async fn truncate(run: &mut FaultRun) -> Result<(), Error> {
     let _sampling = run.watch_health();
     let [leader, follower, lagging] = run.roles().await?;
     run.create_through(&[&lagging], "before", 10).await?;
-    let (cut, victims) = (run.now(), [leader, follower]);
+    let cut = run.now();
+    let victims = [leader, follower];
     let partition = run.begin_on(FaultSpec::Partition, &lagging).await?;
     run.create_through(&victims, "kept", 40).await?;
     let mut truncations = Vec::new();
@@ -135,7 +137,9 @@ pub(super) async fn truncate(run: &mut FaultRun) -> Result<(), Error> {
 
 /// Waits until every member shows an alarm that asks for `recover` and contains `words`. None may report "healthy" meanwhile.
 async fn await_alarm(run: &mut FaultRun, words: &str) -> bool {
-    let (console, names, started) = (run.harness.cluster.console(), run.harness.cluster.names(), Instant::now());
+    let console = run.harness.cluster.console();
+    let names = run.harness.cluster.names();
+    let started = Instant::now();
     loop {
         let statuses = join_all(names.iter().map(|name| console.status(name))).await;
         if statuses.iter().all(|status| status.recovery_alarm().is_some_and(|alarm| alarm.contains(words))) {

@@ -38,7 +38,8 @@ pub(super) async fn flood(run: &mut FaultRun) -> Result<(), Error> {
     run.summary.note(format!("the {FLOOD_REQUESTS} unfinished requests: {states:?}"));
     let program = &mut run.harness.cluster.member(&victim)?.program;
     if let Some(status) = program.unexpected_exit() {
-        let (cap, last) = (MEMORY_CAP >> 20, program.last_line());
+        let cap = MEMORY_CAP >> 20;
+        let last = program.last_line();
         run.summary.finding(format!("{victim}, capped at {cap} MiB, ended with {status} after {connected} unfinished requests: {last}"));
         return run.end(fault).await;
     }

@@ -22,7 +22,8 @@ const ATTEMPT: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(100);
 
 pub(super) async fn close_at_leader(run: &mut FaultRun) -> Result<(), Error> {
-    let (leader, members) = (run.leader().await?, run.harness.api_client.roster().all());
+    let leader = run.leader().await?;
+    let members = run.harness.api_client.roster().all();
     run.create_through(&run.harness.cluster.names(), "before", 10).await?;
     let fault = run.begin_on(FaultSpec::PeerPort, &leader).await?;
     let observations = join_all(members.iter().map(|member| observe(&run.creates, member))).await;
@@ -43,8 +44,11 @@ pub(super) async fn close_at_leader(run: &mut FaultRun) -> Result<(), Error> {
 
 /// Returns the longest time for which a member was ready but failed a read or a write, and whether it served the last two.
 async fn observe(recorder: &Recorder, member: &Endpoint) -> (Duration, bool) {
-    let (started, list) = (Instant::now(), Request::get("/v1/baymodels?limit=1"));
-    let (mut agreed, mut longest, mut serves) = (started, Duration::ZERO, false);
+    let started = Instant::now();
+    let list = Request::get("/v1/baymodels?limit=1");
+    let mut agreed = started;
+    let mut longest = Duration::ZERO;
+    let mut serves = false;
     for number in (0..).take_while(|_| started.elapsed() < OBSERVATION) {
         let name = format!("{}-{number}", member.name);
         let (read, (write, _)) = tokio::join!(member.send(&list, ATTEMPT), create_once(recorder, member, &name, ATTEMPT));

@@ -53,11 +53,15 @@ pub(super) fn describe(attempt: &Attempt) -> String {
 /// Sends creates to one member, ready or not. It may refuse them, but must not respond with another object, or hang while it is
 /// ready. Returns the number of acknowledged creates.
 pub(super) async fn watch(run: &mut FaultRun, member: &str, prefix: &str) -> Result<u64, Error> {
-    let (endpoint, started) = (run.endpoint(member)?, Instant::now());
-    let (mut sent, mut acknowledged, mut first_problem) = (0, 0, None);
+    let endpoint = run.endpoint(member)?;
+    let started = Instant::now();
+    let mut sent = 0;
+    let mut acknowledged = 0;
+    let mut first_problem = None;
     while started.elapsed() < WATCH && acknowledged < WATCH_CREATES {
         sent += 1;
-        let (name, was_ready) = (format!("{prefix}-{sent}"), admin::is_ready(&endpoint).await);
+        let name = format!("{prefix}-{sent}");
+        let was_ready = admin::is_ready(&endpoint).await;
         let (attempt, latency) = create_once(&run.harness.recorder, &endpoint, &name, REQUEST).await;
         match &attempt {
             Attempt::Answered(reply) if succeeded(&attempt) => {

@@ -66,8 +66,8 @@ fn a_wrong_image_does_not_cost_the_container_whose_port_it_needs() {
 fn runs_at_once_leave_one_object_of_each_name() {
     let tenant = Tenant::with_settings(&[]);
     let template = "templates: [{name: t, coe: swarm, driver: local, image_id: none}]";
-    let (cluster, container) =
-        ("clusters: [{name: c, cluster_template_id: t}]", "clusters: [{name: c, containers: [{name: d, image: d}]}]");
+    let cluster = "clusters: [{name: c, cluster_template_id: t}]";
+    let container = "clusters: [{name: c, containers: [{name: d, image: d}]}]";
     for (kind, file) in [("template", template), ("cluster", cluster), ("container", container)] {
         tenant.save(file);
         for mut run in [(); 3].map(|()| tenant.command("apply -f f").spawn().unwrap()) {

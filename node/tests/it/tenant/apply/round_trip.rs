@@ -97,7 +97,8 @@ fn assert_exported(name: &str, drawn: &Value, exported: &Value) {
 #[test]
 fn an_export_plans_no_change() {
     let read = |path| input::yaml::document(&fs::read_to_string(path).unwrap()).unwrap().unwrap().to_json().unwrap();
-    let (shapes, mut runner) = (read("tests/it/tenant/apply/shapes.yaml"), TestRunner::deterministic());
+    let shapes = read("tests/it/tenant/apply/shapes.yaml");
+    let mut runner = TestRunner::deterministic();
     let rounds = std::env::var("JEROBOAM_TEST_ROUNDS").map_or(1, |rounds| rounds.parse().unwrap());
     let files = Vec::from_iter((0..rounds).map(|_| draw(&mut runner, &shapes["file"])));
     assert_covers(&Vec::from_iter(&files), &read("../docs/reference/apply.schema.json"));

@@ -95,7 +95,8 @@ impl Cloud {
 
     fn create_volume(&mut self, request: &CloudRequest, used: u64, quota: u64) -> Reply {
         let spec = &request.body["volume"];
-        let (kind, size) = (spec["volume_type"].as_str().unwrap_or(TYPE), spec["size"].as_u64().unwrap_or(0));
+        let kind = spec["volume_type"].as_str().unwrap_or(TYPE);
+        let size = spec["size"].as_u64().unwrap_or(0);
         if kind != TYPE {
             return Cinder.not_found(&format!("Volume type with name {kind}"));
         }

@@ -49,7 +49,8 @@ impl Service {
 
     /// As in real catalogs, some endpoints end in the version, some do not, and some in the project.
     fn endpoint_path(self, project: &str) -> String {
-        let (kind, version) = (self.kind(), self.version());
+        let kind = self.kind();
+        let version = self.version();
         match self {
             Self::Heat | Self::Cinder => format!("{kind}/{version}/{project}"),
             Self::Keystone | Self::Nova => format!("{kind}/{version}"),

@@ -39,7 +39,8 @@ impl Cloud {
         for server in self.resources.all("servers") {
             server["compute_is_down"] = false.into();
             if server[TASK] == "powering-off" {
-                (server["status"], server[TASK]) = ("SHUTOFF".into(), Value::Null);
+                server["status"] = "SHUTOFF".into();
+                server[TASK] = Value::Null;
             }
         }
     }

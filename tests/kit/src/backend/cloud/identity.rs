@@ -93,16 +93,19 @@ impl Cloud {
         let life = self.identity.lifetime_s;
         token["expires_at"] = format!("2100-01-01T{:02}:{:02}:{:02}.000000Z", life / 3600, life / 60 % 60, life % 60).into();
         self.identity.issued += 1;
-        let (secret, expiry) = (format!("token-{}", self.identity.issued), self.pace.now.saturating_add(life * 1_000_000_000));
+        let secret = format!("token-{}", self.identity.issued);
+        let expiry = self.pace.now.saturating_add(life * 1_000_000_000);
         self.identity.tokens.insert(secret.clone(), (token.clone(), expiry));
         let (mut response, effect) = self.show_token(token, request);
-        (response.status, response.token) = (201, Some(secret));
+        response.status = 201;
+        response.token = Some(secret);
         (response, effect)
     }
 
     fn authenticate(&self, auth: &Value) -> Option<Value> {
         let method = auth["identity"]["methods"][0].as_str()?;
-        let (given, scope) = (&auth["identity"][method], &auth["scope"]);
+        let given = &auth["identity"][method];
+        let scope = &auth["scope"];
         match method {
             _ if self.identity.accepts_any_trust && scope.get("OS-TRUST:trust").is_some() => {
                 self.scoped(self.resources.find("users", "conductor")?, &json!({"project": {"id": PROJECT}}))
@@ -136,7 +139,8 @@ impl Cloud {
     /// Describes a user's token, unless the user has no role in the scope.
     fn scoped(&self, user: &Value, scope: &Value) -> Option<Value> {
         let roles: Vec<&str> = user["roles"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-        let (mut token, domain) = (describe_token("", Scope::System, &roles), self.resources.find("domains", text(user, "domain_id"))?);
+        let mut token = describe_token("", Scope::System, &roles);
+        let domain = self.resources.find("domains", text(user, "domain_id"))?;
         token["user"] = json!({"id": user["id"], "name": user["name"], "domain": domain});
         token.as_object_mut()?.remove("system");
         match scope.as_object().and_then(|scope| scope.iter().next()).map(|(kind, reference)| (kind.as_str(), reference)) {
@@ -152,7 +156,8 @@ impl Cloud {
                 let trust = self.referenced("trusts", reference).filter(|trust| trust["trustee_user_id"] == user["id"])?;
                 let trustor = self.resources.find("users", text(trust, "trustor_user_id"))?;
                 token = self.scoped(trustor, &json!({"project": {"id": trust["project_id"]}}))?;
-                (token["OS-TRUST:trust"], token["roles"]) = (json!({"id": trust["id"]}), trust["roles"].clone());
+                token["OS-TRUST:trust"] = json!({"id": trust["id"]});
+                token["roles"] = trust["roles"].clone();
             }
             Some(_) => return None,
         }

@@ -11,7 +11,8 @@ impl Cloud {
             ("GET", ["lbaas", "listeners"]) => {
                 let listener = |balancer: &Value| {
                     let mut listener = balancer["listeners"][0].clone();
-                    (listener["id"], listener["loadbalancers"]) = (balancer["id"].clone(), json!([{"id": balancer["id"]}]));
+                    listener["id"] = balancer["id"].clone();
+                    listener["loadbalancers"] = json!([{"id": balancer["id"]}]);
                     listener["provisioning_status"] = balancer["provisioning_status"].clone();
                     listener
                 };

@@ -17,7 +17,8 @@ impl Cloud {
     /// Returns `None` for a request that the plain collections serve.
     pub(super) fn networking(&mut self, request: &CloudRequest) -> Option<Reply> {
         let changed = |id: &str| done(200, json!({}), Outcome::Changed, id.to_owned());
-        let (body, path) = (&request.body, request.path());
+        let body = &request.body;
+        let path = request.path();
         match (request.method(), &path[..]) {
             ("GET", ["quotas", _, "details"]) => {
                 let usage = |(kind, limit): (&&str, &u64)| {
@@ -162,7 +163,8 @@ impl Cloud {
     }
 
     fn add_rules(&mut self, rules: &[Value]) -> Reply {
-        let (id, first) = (rules.first().map_or("", |rule| text(rule, "security_group_id")), self.next);
+        let id = rules.first().map_or("", |rule| text(rule, "security_group_id"));
+        let first = self.next;
         self.next += rules.len() as u64;
         let Some(Value::Array(existing)) = self.resources.find_mut("security_groups", id).map(|group| &mut group["security_group_rules"])
         else {

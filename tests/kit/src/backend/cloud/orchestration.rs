@@ -68,7 +68,8 @@ impl Cloud {
     }
 
     pub(super) fn orchestration(&mut self, request: &CloudRequest, docker: &str) -> Option<Reply> {
-        let (path, pace) = (request.path(), self.pace);
+        let path = request.path();
+        let pace = self.pace;
         let (name, id, rest) = match (request.method(), &path[..]) {
             ("GET", ["stacks"]) => return Some(self.list_stacks(request)),
             ("POST", ["stacks"]) => return Some(self.create_stack(&request.body)),

@@ -56,7 +56,8 @@ impl Cloud {
                 resource["fault"] = json!({"message": NO_HOST});
             }
             if status == DELETED {
-                let (vip, networks) = (text(resource, "vip_port_id").to_owned(), resource["networks"].take());
+                let vip = text(resource, "vip_port_id").to_owned();
+                let networks = resource["networks"].take();
                 self.resources.all(kind).retain(|resource| resource["id"] != id);
                 self.release("ports", &vip);
                 self.resources.all("ports").retain(|port| port["id"] != vip);
@@ -106,7 +107,8 @@ impl Cloud {
     }
 
     fn create_server(&mut self, body: &Value) -> Reply {
-        let (server, port) = (&body["server"], &body["server"]["networks"][0]["port"]);
+        let server = &body["server"];
+        let port = &body["server"]["networks"][0]["port"];
         let disks = server["block_device_mapping_v2"].as_array().map_or(&[][..], Vec::as_slice);
         let volumes = || disks.iter().filter(|disk| disk["source_type"] == "volume").map(|disk| &disk["uuid"]);
         let mut references = vec![("ports", port), ("server_groups", &body["os:scheduler_hints"]["group"])];
@@ -125,8 +127,8 @@ impl Cloud {
         {
             return Nova.error(400, "Block Device Mapping is Invalid.");
         }
-        let (flavor, group) =
-            (self.resources.find("flavors", text(server, "flavorRef")).unwrap_or(&Value::Null), &body["os:scheduler_hints"]["group"]);
+        let flavor = self.resources.find("flavors", text(server, "flavorRef")).unwrap_or(&Value::Null);
+        let group = &body["os:scheduler_hints"]["group"];
         if self.quotas.get("cores").is_some_and(|limit| self.used_cores() + flavor["vcpus"].as_u64().unwrap_or(0) > *limit) {
             return Nova.error(403, "Quota exceeded for cores.");
         }
@@ -135,7 +137,8 @@ impl Cloud {
         new["OS-EXT-AZ:availability_zone"] = server["availability_zone"].as_str().unwrap_or("nova").into();
         new["hostId"] = self.select_host(group).filter(|_| has_host).unwrap_or_default().into();
         new["flavor"] = json!({"original_name": flavor["name"], "vcpus": flavor["vcpus"], "ram": flavor["ram"]});
-        (new["group"], new["image"]) = (group.clone(), json!({"id": server["imageRef"]}));
+        new["group"] = group.clone();
+        new["image"] = json!({"id": server["imageRef"]});
         let reply = self.build("servers", new, "BUILD");
         let id = &reply.0.body["server"]["id"];
         if let Some(group) = self.resources.find_mut("server_groups", group.as_str().unwrap_or_default()) {
@@ -143,14 +146,16 @@ impl Cloud {
         }
         self.bind_ports(&server["networks"], id);
         for volume in self.resources.all("volumes").iter_mut().filter(|volume| volumes().any(|id| volume["id"] == *id)) {
-            (volume["status"], volume["attachments"]) = ("in-use".into(), json!([{"server_id": id}]));
+            volume["status"] = "in-use".into();
+            volume["attachments"] = json!([{"server_id": id}]);
         }
         reply
     }
 
     /// A load balancer has one pool with the same ID, and holds that pool's `members`.
     pub(super) fn load_balancing(&mut self, request: &CloudRequest) -> Option<Reply> {
-        let (path, new) = (request.path(), &request.body["loadbalancer"]);
+        let path = request.path();
+        let new = &request.body["loadbalancer"];
         if (request.method(), &path[..]) == ("POST", &["lbaas", "loadbalancers"]) && new["listeners"].is_array() {
             return Some(
                 self.missing(Octavia, 400, &[("subnets", &new["vip_subnet_id"])]).unwrap_or_else(|| self.create_balancer(new.clone())),
@@ -160,7 +165,8 @@ impl Cloud {
             return Some(looked(json!({"flavors": self.resources.list("balancer_flavors")})));
         }
         let balancer = self.resources.find_mut("loadbalancers", path.get(2)?).filter(|balancer| balancer["pools"].is_array())?;
-        let (id, status) = (path[2], text(balancer, "provisioning_status"));
+        let id = path[2];
+        let status = text(balancer, "provisioning_status");
         Some(match (request.method(), path[1]) {
             ("GET", "pools") => looked(json!({"members": balancer["members"]})),
             ("PUT", "pools") if status == "ACTIVE" => {
@@ -191,8 +197,9 @@ impl Cloud {
         }
         let address = json!({"subnet_id": new["vip_subnet_id"], "ip_address": new["vip_address"]});
         let port = self.add_port(json!({"device_owner": "Octavia", "fixed_ips": [address]}));
-        (new["vip_port_id"], new["vip_address"], new["members"]) =
-            (port["id"].clone(), port["fixed_ips"][0]["ip_address"].clone(), json!([]));
+        new["vip_port_id"] = port["id"].clone();
+        new["vip_address"] = port["fixed_ips"][0]["ip_address"].clone();
+        new["members"] = json!([]);
         let reply = self.build("loadbalancers", new, "PENDING_CREATE");
         self.resources.all("loadbalancers").last_mut().into_iter().for_each(|balancer| balancer["pools"] = json!([{"id": balancer["id"]}]));
         reply

@@ -26,7 +26,8 @@ impl CloudRequest {
     /// Returns `None` unless the path starts with a service and its version.
     pub fn read(head: &Parts, body: &[u8]) -> Option<Self> {
         let mut segments = head.uri.path().split('/').filter(|segment| !segment.is_empty()).map(decoded);
-        let (kind, version) = (segments.next()?, segments.next()?);
+        let kind = segments.next()?;
+        let version = segments.next()?;
         let service = Service::ALL.into_iter().find(|service| service.kind() == kind && service.version() == version)?;
         Some(Self {
             service,

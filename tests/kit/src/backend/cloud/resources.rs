@@ -89,7 +89,8 @@ impl Resources {
     }
 
     pub(super) fn execute(&mut self, request: &CloudRequest) -> Option<Reply> {
-        let (service, path) = (request.service, request.path());
+        let service = request.service;
+        let path = request.path();
         let path = path.strip_prefix(&["OS-TRUST"]).or(path.strip_prefix(&["lbaas"])).unwrap_or(&path);
         let (_, kinds) = COLLECTIONS.iter().find(|(owner, _)| *owner == service)?;
         let name = path.first()?.trim_start_matches("os-").replace('-', "_");
@@ -135,7 +136,8 @@ impl Resources {
         // The values of a repeated filter are alternatives.
         let filters: Vec<_> = request.query.chunk_by(|left, right| left.0 == right.0).collect();
         let passes = |resource: &Value, values: &[(String, String)]| {
-            let (key, field) = (values[0].0.as_str(), &resource[&values[0].0]);
+            let key = values[0].0.as_str();
+            let field = &resource[&values[0].0];
             values.iter().any(|(_, wanted)| matches(key, field, wanted))
         };
         let fits = |resource: &&Value| filters.iter().all(|values| passes(resource, values)) && is_visible(resource);

@@ -220,9 +220,11 @@ impl Stack {
     }
 
     pub(super) fn begin(&mut self, action: Action, pace: Pace) {
-        (self.action, self.state) = (action, State::Progress);
+        self.action = action;
+        self.state = State::Progress;
         self.reason = format!("Stack {} started", action.word());
-        (self.due, self.fails) = (pace.now.saturating_add(pace.takes), pace.fails);
+        self.due = pace.now.saturating_add(pace.takes);
+        self.fails = pace.fails;
         if action == Action::Update {
             let out: usize = self.groups.iter().map(|(name, group)| group.out(self, name)).sum();
             self.most_out = self.most_out.max(out);
@@ -241,7 +243,8 @@ impl Stack {
         if body.get("tags").is_some() {
             self.tags = tags(body);
         }
-        (self.known, self.parameters) = (known, parameters);
+        self.known = known;
+        self.parameters = parameters;
         Ok(())
     }
 
@@ -344,7 +347,8 @@ impl Stack {
         let output = |key: String, value: Value| json!({"output_key": key, "output_value": value, "description": ""});
         let mut outputs =
             vec![output("api_address".to_owned(), if ready { json!(self.api_address.as_deref().unwrap_or(docker)) } else { Value::Null })];
-        let (none, names) = (Group::default(), self.names());
+        let none = Group::default();
+        let names = self.names();
         let groups: Vec<(&Name, &Group)> = names.iter().map(|name| (name, self.groups.get(name).unwrap_or(&none))).collect();
         outputs.extend(groups.iter().map(|((noun, end), group)| output(format!("{noun}_ids{end}"), group.ids())));
         outputs.extend(groups.iter().map(|((noun, end), group)| output(format!("{noun}_addresses{end}"), group.addresses())));
@@ -381,7 +385,8 @@ impl Group {
         while self.servers.len() < wanted {
             *next += 1;
             let [.., a, b, c] = next.to_be_bytes();
-            let (id, address) = (format!("server-{next}"), format!("10.{a}.{b}.{c}"));
+            let id = format!("server-{next}");
+            let address = format!("10.{a}.{b}.{c}");
             self.servers.insert(self.next, Server { id, address, image: String::new(), failed: false });
             self.next += 1;
         }

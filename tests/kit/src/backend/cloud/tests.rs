@@ -116,7 +116,8 @@ fn groups_come_and_go_with_the_template() {
     assert_eq!(cloud.ask("PATCH", &full, &json!({"template": wider, "parameters": more})).0, 202);
     cloud.wait();
     let wide = shown(&mut cloud);
-    let (ids, secret) = (&wide["outputs"][3], &wide["parameters"]["password"]);
+    let ids = &wide["outputs"][3];
+    let secret = &wide["parameters"]["password"];
     assert_eq!((&ids["output_key"], ids["output_value"].as_object().unwrap().len(), secret), (&json!("minion_ids_7"), 2, &json!("******")));
     assert_eq!(cloud.ask("PATCH", &full, &json!({"template": TEMPLATE})).0, 202);
     cloud.wait();
@@ -130,8 +131,8 @@ fn volume_attaches_to_one_node_and_is_deleted_only_when_free() {
     cloud.wait();
     cloud.ask("GET", "", &Value::Null);
     let server = cloud.fake.stacks()["1"][0].masters().next().unwrap().id.clone();
-    let (volumes, attachments) =
-        (format!("/block-storage/v3/{PROJECT}/volumes"), format!("/compute/v2.1/servers/{server}/os-volume_attachments"));
+    let volumes = format!("/block-storage/v3/{PROJECT}/volumes");
+    let attachments = format!("/compute/v2.1/servers/{server}/os-volume_attachments");
     let wish = |size: u64, kind: Option<&str>| json!({"volume": {"name": "v", "size": size, "volume_type": kind, "metadata": {"k": "v"}}});
     assert_eq!([(2000, None), (1, Some("slow"))].map(|(size, kind)| cloud.ask_at("POST", &volumes, &wish(size, kind)).0), [413, 404]);
     let (status, volume) = cloud.ask_at("POST", &volumes, &wish(1, Some("fast")));

@@ -28,7 +28,8 @@ pub fn tls(ca_key: &str, expires: Option<Duration>) -> Result<Tls, Error> {
 /// The same for a CA with another name than the product's.
 pub fn tls_of(ca_name: &str, ca_key: &str, expires: Option<Duration>) -> Result<Tls, Error> {
     let issue = || {
-        let (mut authority, key) = (CertificateParams::default(), KeyPair::generate()?);
+        let mut authority = CertificateParams::default();
+        let key = KeyPair::generate()?;
         authority.distinguished_name.push(DnType::CommonName, ca_name);
         let mut subject = CertificateParams::new(["localhost".to_owned()])?;
         if let Some(expires) = expires {

@@ -49,7 +49,9 @@ mod tests {
             let (response, effect) = server.execute(&request);
             (request.verb(), response.status, effect.outcome)
         };
-        let (all, one, namespace) = ("/api/v1/namespaces", "/api/v1/namespaces/a", json!({"metadata": {"name": "a"}}));
+        let all = "/api/v1/namespaces";
+        let one = "/api/v1/namespaces/a";
+        let namespace = json!({"metadata": {"name": "a"}});
         assert_eq!(send("GET", one, &Value::Null), ("api.show", 404, Outcome::Nothing));
         assert_eq!(send("POST", all, &namespace), ("api.create", 201, Outcome::Made));
         assert_eq!(send("POST", all, &namespace), ("api.create", 409, Outcome::Nothing));

@@ -72,7 +72,8 @@ fn owned_fields(body: &Value) -> Value {
         let fields = value.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
         fields.map(|(name, value)| (format!("f:{name}"), field_set(value))).collect::<Map<_, _>>().into()
     }
-    let (mut body, metadata) = (body.clone(), json!({"name": null, "namespace": null, "uid": null, "resourceVersion": null}));
+    let mut body = body.clone();
+    let metadata = json!({"name": null, "namespace": null, "uid": null, "resourceVersion": null});
     merge(&mut body, &json!({"apiVersion": null, "kind": null, "metadata": metadata}));
     field_set(&body)
 }

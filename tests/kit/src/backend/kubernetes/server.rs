@@ -135,7 +135,8 @@ async fn serve(state: Arc<Mutex<State>>, head: Parts, body: Bytes) -> Result<Res
     let request = KubernetesRequest::read("", &head, &body).ok_or(Lost)?;
     let (fault, response) = {
         let state = &mut *lock(&state);
-        let (fault, kubernetes) = (state.receive(&head, &request), &mut state.kubernetes);
+        let fault = state.receive(&head, &request);
+        let kubernetes = &mut state.kubernetes;
         if fault == Some(Fault::ConcurrentWrite) && kubernetes.get(&request.path).is_object() {
             kubernetes.set(&request.path, kubernetes.get(&request.path));
         }

@@ -65,7 +65,9 @@ pub struct Kubernetes {
 
 impl Default for Kubernetes {
     fn default() -> Self {
-        let (objects, history, watches) = (BTreeMap::new(), VecDeque::new(), broadcast::Sender::new(HISTORY));
+        let objects = BTreeMap::new();
+        let history = VecDeque::new();
+        let watches = broadcast::Sender::new(HISTORY);
         let mut new = Self { etcd_failed: false, page_size: 2, objects, version: 0, history, oldest: 0, watches };
         for name in ["default", "kube-system"] {
             new.set(&format!("/api/v1/namespaces/{name}"), json!({}));
@@ -167,11 +169,13 @@ impl Kubernetes {
     pub fn watch(&self, request: &KubernetesRequest) -> Option<BoxStream<'static, Bytes>> {
         let target = Target::parse(&request.path).filter(|_| request.verb() == "api.watch")?;
         let number = |name: &str| request.parameter(name).and_then(|text| text.parse::<u64>().ok()).filter(|number| *number > 0);
-        let (from, timeout) = (number("resourceVersion").unwrap_or(self.version), number("timeoutSeconds").unwrap_or(WATCH_TIMEOUT_S));
+        let from = number("resourceVersion").unwrap_or(self.version);
+        let timeout = number("timeoutSeconds").unwrap_or(WATCH_TIMEOUT_S);
         let missed: Vec<_> = self.history.iter().filter(|change| change.version > from).cloned().collect();
         let live = stream::unfold(self.watches.subscribe(), |mut changes| async { Some((changes.recv().await.ok()?, changes)) });
         let changes = stream::iter(missed).chain(live).take(if from < self.oldest { 0 } else { usize::MAX });
-        let (request, prefix) = (request.clone(), target.key());
+        let request = request.clone();
+        let prefix = target.key();
         let events =
             changes.filter_map(move |change| future::ready(change.key.starts_with(&prefix).then(|| change.event(&request)).flatten()));
         // The changes end only if the watch has missed some.

@@ -76,7 +76,8 @@ impl Kubernetes {
     }
 
     fn modify(&mut self, target: &Target, request: &KubernetesRequest) -> Executed {
-        let (manager, metadata) = (request.parameter("fieldManager").unwrap_or_default(), &request.body["metadata"]);
+        let manager = request.parameter("fieldManager").unwrap_or_default();
+        let metadata = &request.body["metadata"];
         let is_apply = match request.content_type.as_str() {
             "application/apply-patch+yaml" => true,
             "application/merge-patch+json" => false,
@@ -169,12 +170,14 @@ impl Kubernetes {
     fn exhausted_budget(&self, namespace: &str, pod: &Value) -> Option<String> {
         let pods = self.list(&format!("/api/v1/namespaces/{namespace}/pods"));
         self.list(&format!("/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets")).iter().find_map(|budget| {
-            let (labels, needed) = (budget["spec"]["selector"]["matchLabels"].as_object()?, budget["spec"]["minAvailable"].as_u64()?);
+            let labels = budget["spec"]["selector"]["matchLabels"].as_object()?;
+            let needed = budget["spec"]["minAvailable"].as_u64()?;
             let counts = |pod: &&Value| {
                 pod["metadata"]["deletionTimestamp"].is_null()
                     && labels.iter().all(|(name, value)| pod["metadata"]["labels"][name] == *value)
             };
-            let (name, healthy) = (budget["metadata"]["name"].as_str()?, pods.iter().filter(counts).count() as u64);
+            let name = budget["metadata"]["name"].as_str()?;
+            let healthy = pods.iter().filter(counts).count() as u64;
             (counts(&pod) && healthy <= needed)
                 .then(|| format!("The disruption budget {name} needs {needed} healthy pods and has {healthy} currently"))
         })

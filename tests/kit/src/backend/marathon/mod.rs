@@ -104,7 +104,9 @@ impl Marathon {
         }
         let is = |name: &str, value: &str| request.parameter(name).as_deref() == Some(value);
         let embedded = request.query.split('&').filter_map(|pair| pair.strip_prefix("embed=")?.split_once('.'));
-        let (id, embed, force) = (&request.key, embedded.map(|(_, part)| decoded(part)).collect::<Vec<_>>(), is("force", "true"));
+        let id = &request.key;
+        let embed = embedded.map(|(_, part)| decoded(part)).collect::<Vec<_>>();
+        let force = is("force", "true");
         match request.verb {
             "mesos.state" => looked(self.state()),
             "app.list" => {
@@ -176,7 +178,8 @@ impl Marathon {
 
     fn tick(&mut self) -> String {
         self.next += 1;
-        let (seconds, millis) = (self.next / 1000, self.next % 1000);
+        let seconds = self.next / 1000;
+        let millis = self.next % 1000;
         format!("2026-01-01T{:02}:{:02}:{:02}.{millis:03}Z", seconds / 3600, seconds / 60 % 60, seconds % 60)
     }
 

@@ -95,7 +95,8 @@ fn exits_are_recorded_and_unstartable_apps_never_finish() {
         rig.show(id);
         rig.now += 100_000_000;
     }
-    let (ends, never) = (rig.show("/ends"), rig.show("/never"));
+    let ends = rig.show("/ends");
+    let never = rig.show("/never");
     assert_eq!((&ends["tasksRunning"], &ends["deployments"]), (&json!(0), &json!([])));
     assert_eq!(ends["lastTaskFailure"]["message"], "Container exited with status 3");
     assert_eq!(never["deployments"].as_array().map(Vec::len), Some(1));

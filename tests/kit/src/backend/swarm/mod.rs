@@ -186,7 +186,8 @@ impl Service {
         if self.due > pace.now {
             return;
         }
-        let (round, replicas) = (self.round(), self.spec.pointer("/Mode/Replicated/Replicas").and_then(Value::as_u64).unwrap_or(1));
+        let round = self.round();
+        let replicas = self.spec.pointer("/Mode/Replicated/Replicas").and_then(Value::as_u64).unwrap_or(1);
         for task in self.tasks.iter_mut().filter(|task| task.state == "running" && (replicas == 0 || task.round != round)) {
             task.state = "shutdown";
         }

@@ -46,7 +46,8 @@ struct Saved {
 /// Runs the benchmark and prints its table.
 pub(crate) fn run(given: Option<&Path>, objects: u64, members: usize) -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let (seed, file) = (directory.path().join("seed.backup"), directory.path().join("saved.backup"));
+    let seed = directory.path().join("seed.backup");
+    let file = directory.path().join("saved.backup");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     eprintln!("bench: generating {objects} templates …");
     runtime.block_on(seed::write(&seed, objects))?;
@@ -94,7 +95,9 @@ async fn save_under_load(cluster: &Cluster, file: &Path) -> Result<Saved> {
     let save = async {
         tokio::time::sleep(BASELINE).await;
         usage::forget_peak(pid)?;
-        let (before, began, (memory, _)) = (traffic.take(), Instant::now(), usage::resident(pid)?);
+        let before = traffic.take();
+        let began = Instant::now();
+        let (memory, _) = usage::resident(pid)?;
         let description = crate::jeroboam::json(&tokio::task::spawn_blocking(move || command.output()).await??)?;
         let memory_growth = usage::resident(pid)?.1.saturating_sub(memory);
         Result::Ok(Saved { description, took: began.elapsed(), memory_growth, before, during: Record::default() })
@@ -128,7 +131,8 @@ fn check_restored(runtime: &Runtime, cluster: Cluster, file: &Path, saved: &Save
     drop(cluster);
 
     // Independently of the restore's own check: after serving, the member holds exactly the backup's templates.
-    let (mut in_file, mut on_disk) = (Templates::default(), Templates::default());
+    let mut in_file = Templates::default();
+    let mut on_disk = Templates::default();
     Reader::open(std::fs::File::open(file)?)?.rows(|key, value| {
         in_file.add(key, value);
         Ok(())

@@ -69,7 +69,10 @@ impl Record {
         self.times.sort();
         let count = self.times.len();
         let percentile = |percent: usize| self.times.get(count.saturating_sub(1) * percent / 100).copied().unwrap_or_default();
-        let (failed, median, slow, worst) = (self.failures.len(), percentile(50), percentile(99), percentile(100));
+        let failed = self.failures.len();
+        let median = percentile(50);
+        let slow = percentile(99);
+        let worst = percentile(100);
         format!("{count} in {took:.1?}, {failed} failed; p50 {median:.1?}, p99 {slow:.1?}, max {worst:.1?}")
     }
 }

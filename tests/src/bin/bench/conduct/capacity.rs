@@ -49,9 +49,14 @@ impl Passed {
 
     fn print(&self, base: &Self) {
         let Self { clusters, observed: Observed { window, seconds, cores, .. }, leader } = self;
-        let (members, share, polls) = (cores.len(), self.of_linear(base), window.polls as f64 / seconds);
-        let (per_poll, (leader, others)) = (cores.iter().sum::<f64>() * 1e6 / polls, leader_and_others(cores, *leader));
-        let (leader, others, moves) = (leader * 100.0, others * 100.0, window.moves);
+        let members = cores.len();
+        let share = self.of_linear(base);
+        let polls = window.polls as f64 / seconds;
+        let per_poll = cores.iter().sum::<f64>() * 1e6 / polls;
+        let (leader, others) = leader_and_others(cores, *leader);
+        let leader = leader * 100.0;
+        let others = others * 100.0;
+        let moves = window.moves;
         println!("| {members} | {clusters} | {share:.2} | {polls:.0} | {per_poll:.0} | {leader:.1} | {others:.1} | {moves} |");
     }
 }
@@ -59,7 +64,8 @@ impl Passed {
 /// Prints the table and returns the goals.
 pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
     let (&base, sizes) = plan.members.split_first().filter(|(_, sizes)| !sizes.is_empty()).ok_or("--members needs at least two sizes")?;
-    let (runtime, mut pairs) = (crate::runtime()?, Vec::new());
+    let runtime = crate::runtime()?;
+    let mut pairs = Vec::new();
     for members in sizes.iter().flat_map(|members| std::iter::repeat_n(*members, plan.runs)) {
         let start = |slots, set: &[String]| Group::start(&runtime, arguments.jeroboam.as_deref(), plan.backend, slots, INTERVAL, set);
         let mut groups = [start(0..base, &[])?, start(base..base + members, &[format!("conductor.leader_weight={}", plan.leader_weight)])?];
@@ -103,8 +109,10 @@ pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
 
 /// Adds clusters to each group that keeps up, until neither does in the same step.
 fn climb(runtime: &Runtime, groups: &mut [Group; 2], quotas: &Quotas, plan: &Capacity) -> Result<[Passed; 2]> {
-    let (percent, first) = (plan.quota, if plan.backend == Backend::Docker { 200 } else { 20 });
-    let (mut each, mut passed) = ([first; 2], [None, None]);
+    let percent = plan.quota;
+    let first = if plan.backend == Backend::Docker { 200 } else { 20 };
+    let mut each = [first; 2];
+    let mut passed = [None, None];
     for _ in 0..STEPS_MAX {
         quotas.set(None)?;
         for (group, each) in groups.iter_mut().zip(each) {
@@ -112,7 +120,8 @@ fn climb(runtime: &Runtime, groups: &mut [Group; 2], quotas: &Quotas, plan: &Cap
             group.require_no_warning(runtime)?;
         }
         quotas.set(Some(percent))?;
-        let (mut busiest, mut late) = (0.0_f64, vec![0, 1]);
+        let mut busiest = 0.0_f64;
+        let mut late = vec![0, 1];
         for _ in 0..2 {
             let observed = stall::repeat(|| {
                 // A gap that began during the creates or a stall would count otherwise.
@@ -120,8 +129,11 @@ fn climb(runtime: &Runtime, groups: &mut [Group; 2], quotas: &Quotas, plan: &Cap
                 Group::observe(runtime, groups, 3, Activity::Changing)
             })?;
             for (side, observed) in observed.into_iter().enumerate() {
-                let (group, used) = (&groups[side], observed.cores.iter().copied().fold(0.0, f64::max) * 100.0 / f64::from(percent));
-                let (members, clusters, on_time) = (group.members.size(), group.clusters.len(), observed.window.on_time);
+                let group = &groups[side];
+                let used = observed.cores.iter().copied().fold(0.0, f64::max) * 100.0 / f64::from(percent);
+                let members = group.members.size();
+                let clusters = group.clusters.len();
+                let on_time = observed.window.on_time;
                 eprintln!("bench: {members} members, {clusters} clusters: {on_time} on time, {:.0}% of the quota", used * 100.0);
                 if late.contains(&side) && keeps_up(&observed, clusters) {
                     late.retain(|other| *other != side);

@@ -24,8 +24,10 @@ const INTERVAL: Duration = Duration::from_secs(60);
 
 /// Prints the table and returns the goals.
 pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
-    let (runtime, clusters) = (crate::runtime()?, plan.clusters());
-    let (limit, files) = (testkit::process::raise_file_limit()?, files_needed(clusters, plan.members));
+    let runtime = crate::runtime()?;
+    let clusters = plan.clusters();
+    let limit = testkit::process::raise_file_limit()?;
+    let files = files_needed(clusters, plan.members);
     if plan.backend == Backend::Kubernetes && limit < files {
         println!("SKIPPED: {clusters} Kubernetes clusters need a hard limit of {files} open files (ulimit -Hn)\n");
         let goals = [calls_goal(0.0), not_ready_goal(0.0), memory_goal(clusters, 0.0)];
@@ -36,7 +38,8 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
             .collect());
     }
     let mut group = Group::start(&runtime, given, plan.backend, 0..plan.members, INTERVAL, &[])?;
-    let (pids, began) = (group.members.pids(), Instant::now());
+    let pids = group.members.pids();
+    let began = Instant::now();
     println!("| {clusters} clusters of {:?} on {} members | Result |\n|---|---|", plan.backend, plan.members);
     group.grow(&runtime, clusters)?;
     println!("| Until all are complete and polled | {:.0?} |", began.elapsed());
@@ -45,7 +48,8 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
 
     let calls = |group: &Group| group.cloud().map_or(0, fleet::Cloud::calls);
     let (calls, idle) = stall::repeat(|| {
-        let (before, idle) = (calls(&group), observe(&runtime, &mut group, Activity::Idle)?);
+        let before = calls(&group);
+        let idle = observe(&runtime, &mut group, Activity::Idle)?;
         Ok((calls(&group) - before, idle))
     })?;
     print_polls(&group, "idle", &idle)?;
@@ -97,14 +101,17 @@ fn change(runtime: &Runtime, group: &mut Group) -> Result<Goal> {
     let mut changing = stall::repeat(|| observe(runtime, group, Activity::Changing))?;
     print_polls(group, "1% change each minute", &changing)?;
     changing.delays.sort();
-    let (count, delays) = (changing.delays.len(), &changing.delays);
+    let count = changing.delays.len();
+    let delays = &changing.delays;
     let (median, longest) = delays.get(count / 2).zip(delays.last()).ok_or("no node has failed")?;
     println!("| Until a node that is not ready shows, of {count}: median / longest | {median:.1?} / {longest:.1?} |");
     Ok(not_ready_goal(longest.as_secs_f64()))
 }
 
 fn print_polls(group: &Group, activity: &str, Observed { window, seconds, cores, .. }: &Observed) -> Result<()> {
-    let (on_time, rate, moves) = (window.on_time, window.polls as f64 / seconds, window.moves);
+    let on_time = window.on_time;
+    let rate = window.polls as f64 / seconds;
+    let moves = window.moves;
     println!("| Polled on time, {activity} | {on_time} clusters, {rate:.0} polls/s, {moves} changes of owner |");
     print_members(group, "CPU % of a core meanwhile", cores.iter().map(|cores| cores * 100.0))
 }

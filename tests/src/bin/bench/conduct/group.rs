@@ -69,7 +69,8 @@ impl Group {
         interval: Duration,
         further: &[String],
     ) -> Result<Self> {
-        let (directory, ports) = (tempfile::tempdir()?, Vec::from_iter(slots.map(|slot| 24511 + 10 * slot)));
+        let directory = tempfile::tempdir()?;
+        let ports = Vec::from_iter(slots.map(|slot| 24511 + 10 * slot));
         let endpoints = Vec::from_iter(ports.iter().map(|port| format!("127.0.0.1:{port}")));
         let (backend, mut set, mut template, mut request) = match backend {
             Backend::Docker => {
@@ -90,9 +91,12 @@ impl Group {
         set.extend(["conductor.health_timeout=10m", "api.default_quota=1000000"].map(str::to_owned));
         set.extend_from_slice(further);
         let settings = jeroboam::Settings { ports, set, tenants: tenants::PROJECTS, ..jeroboam::Settings::default() };
-        let (members, tenants) = (jeroboam::Cluster::start(given, directory.path(), settings)?, Tenants::new(endpoints)?);
+        let members = jeroboam::Cluster::start(given, directory.path(), settings)?;
+        let tenants = Tenants::new(endpoints)?;
         members.wait_for_voters()?;
-        (template["name"], template["image_id"], template["public"]) = ("bench".into(), "atomic".into(), true.into());
+        template["name"] = "bench".into();
+        template["image_id"] = "atomic".into();
+        template["public"] = true.into();
         request["cluster_template_id"] = runtime.block_on(tenants.create_template(&template))?;
         Ok(Self { members, clusters: Vec::new(), backend, interval, request, changed: 0, tenants, _directory: directory })
     }
@@ -143,7 +147,9 @@ impl Group {
     }
 
     async fn observe_for(&mut self, length: Duration, activity: Activity) -> Result<Observed> {
-        let (mut changed, seconds, pids) = (self.changed, length.as_secs_f64(), self.members.pids());
+        let mut changed = self.changed;
+        let seconds = length.as_secs_f64();
+        let pids = self.members.pids();
         let measure = async {
             self.polls().begin_window();
             let before = usage::cpu_seconds(&pids)?;

@@ -38,7 +38,8 @@ pub(super) fn markdown(ours: &[Row], theirs: &[Row]) -> String {
 fn line(row: &Row, theirs: &[Row]) -> Option<String> {
     let alike = || theirs.iter().filter(|other| other.kind == row.kind);
     let other = alike().find(|other| other.connections == row.connections)?;
-    let (multiple, goal) = (alike().map(Row::cpu_ms).reduce(f64::min)? / row.cpu_ms(), Recorded::of(row.kind)?.goal?);
+    let multiple = alike().map(Row::cpu_ms).reduce(f64::min)? / row.cpu_ms();
+    let goal = Recorded::of(row.kind)?.goal?;
     let both = |digits: usize, figure: fn(&Row) -> f64| format!("{:.digits$} / {:.digits$}", figure(other), figure(row));
     let cells = [
         both(0, |row| row.measured.rate),

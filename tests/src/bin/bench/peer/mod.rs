@@ -70,7 +70,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let fixture = Fixture { cluster, keystone, runtime, seconds: arguments.seconds, engine };
     std::thread::park_timeout(IDLE);
     let idle = usage::resident_mib(&fixture.cluster.pids())?;
-    let (mut rows, mut theirs, magnum) = (Vec::new(), Vec::new(), Magnum::find());
+    let mut rows = Vec::new();
+    let mut theirs = Vec::new();
+    let magnum = Magnum::find();
     // Create templates first, because the reads need them.
     for kind in [Kind::MakeTemplate, Kind::Get, Kind::List, Kind::MakeCluster] {
         for connections in CONNECTIONS {

@@ -75,7 +75,8 @@ pub(super) fn goals(rows: &[Row], (idle, loaded): (u64, u64)) -> String {
     let mut text = "| measure | connections | goal | reached | |\n|---|---|---|---|---|\n".to_owned();
     for row in rows {
         if let Some((goal, reached)) = Recorded::of(row.kind).and_then(|recorded| recorded.goal).zip(row.multiple()) {
-            let (words, met) = (row.kind.words(), word(reached >= goal));
+            let words = row.kind.words();
+            let met = word(reached >= goal);
             let connections = row.connections;
             text.push_str(&format!("| CPU of {words} | {connections} | {goal:.0} × less than recorded | {reached:.0} × | {met} |\n"));
         }

@@ -42,7 +42,8 @@ impl Members {
     /// Waits until all clusters are complete. `made` counts those in the engine; while it grows, the expensive query of the members is
     /// skipped.
     pub(super) async fn at_rest(&self, made: impl Fn() -> usize) -> Result<()> {
-        let (started, mut seen) = (Instant::now(), usize::MAX);
+        let started = Instant::now();
+        let mut seen = usize::MAX;
         while started.elapsed() < REST {
             tokio::time::sleep(LOOK).await;
             let now = made();
